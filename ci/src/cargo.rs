@@ -56,7 +56,8 @@ pub(crate) fn clippy(root: &Path) -> bool {
 /// Lints what `cargo test` does not compile. Runs the tests that need stateright, and each criterion benchmark once.
 pub(crate) fn extras(root: &Path) -> bool {
     let clippy = "clippy --workspace --all-features";
-    let test = "test --all-features -p mettle-server -p mettle-search -p mettle-check";
+    let test =
+        "test --all-features -p mettle-core -p mettle-server -p mettle-search -p mettle-check";
     let steps = [
         ("clippy, all features", clippy, "--tests -- -D warnings"),
         // Unlike `--all-targets`, a pattern includes the targets with `test = false` or `bench = false`.
@@ -70,7 +71,7 @@ pub(crate) fn extras(root: &Path) -> bool {
 }
 
 /// The crates whose unit tests also run in the simulated build.
-const SIMULATED: [&str; 14] = [
+const SIMULATED: [&str; 16] = [
     "-p",
     "mettle-world",
     "-p",
@@ -83,6 +84,8 @@ const SIMULATED: [&str; 14] = [
     "mettle-harness",
     "-p",
     "mettle-sim",
+    "-p",
+    "mettle-core",
     "-p",
     "mettle-server",
 ];

@@ -12,7 +12,7 @@ use syn::spanned::Spanned as _;
 use syn::visit::Visit;
 
 use crate::cargo::target;
-use crate::measured::{self, SOURCE};
+use crate::measured::{self, SOURCES};
 use crate::tools::llvm;
 
 /// The arguments of `cargo ci coverage`.
@@ -28,7 +28,7 @@ pub(crate) struct CoverageArgs {
 
 /// The coverage of one source file.
 struct File {
-    /// The path under [`SOURCE`].
+    /// The path under [`SOURCES`].
     path: String,
     text: String,
     /// Whether each executable line was reached, by line number.
@@ -73,10 +73,9 @@ fn read(root: &Path, lcov: &str) -> Result<Vec<File>, String> {
     let mut files = Vec::new();
     for record in lcov.split("end_of_record") {
         let name = record.lines().find_map(|line| line.strip_prefix("SF:"));
-        let Some((_, path)) = name.and_then(|it| it.rsplit_once(&format!("{SOURCE}/"))) else {
-            continue;
-        };
-        let text = std::fs::read_to_string(root.join(SOURCE).join(path))
+        let within = |source| Some((source, name?.rsplit_once(&format!("{source}/"))?.1));
+        let Some((source, path)) = SOURCES.into_iter().find_map(within) else { continue };
+        let text = std::fs::read_to_string(root.join(source).join(path))
             .map_err(|cause| format!("cannot read {path}: {cause}"))?;
         files.push(File { path: path.to_owned(), lines: lines(record, &text), text });
     }

@@ -7,10 +7,10 @@ use serde_json::Value;
 
 use crate::cargo::{SIMULATED_FLAGS, cargo, target};
 
-/// The server's source directory, relative to the workspace root.
-pub(crate) const SOURCE: &str = "server/src";
+/// The server's source directories, relative to the workspace root. No module is in both.
+pub(crate) const SOURCES: [&str; 2] = ["server/src", "server/core/src"];
 
-/// The modules that the simulator must cover, each with its path prefixes under [`SOURCE`].
+/// The modules that the simulator must cover, each with its path prefixes under [`SOURCES`].
 pub(crate) const CORE: [(&str, &[&str]); 8] = [
     ("consensus", &["consensus/"]),
     ("wal", &["wal/"]),
@@ -22,7 +22,7 @@ pub(crate) const CORE: [(&str, &[&str]); 8] = [
     ("start-up", &["server.rs", "server/"]),
 ];
 
-/// Returns the core module of a path under [`SOURCE`], if it belongs to one.
+/// Returns the core module of a path under [`SOURCES`], if it belongs to one.
 pub(crate) fn core_module(path: &str) -> Option<&'static str> {
     let has = |prefixes: &[&str]| prefixes.iter().any(|prefix| path.starts_with(prefix));
     CORE.iter().find(|(_, prefixes)| has(prefixes)).map(|(name, _)| *name)
@@ -85,7 +85,8 @@ mod tests {
 
     #[test]
     fn every_prefix_matches_a_source_file() {
-        let files = crate::tidy::files(&crate::workspace_root().join(SOURCE), "rs");
+        let files =
+            SOURCES.map(|it| crate::tidy::files(&crate::workspace_root().join(it), "rs")).concat();
         for prefix in CORE.iter().flat_map(|(_, prefixes)| *prefixes) {
             assert!(files.iter().any(|it| it.to_string_lossy().starts_with(prefix)), "{prefix}");
         }

@@ -7,7 +7,7 @@ case " $* " in *" --test "*) kind=test ;; *) kind=library ;; esac
 for argument; do
   shift
   case $kind:$argument in
-  test:server/src/lib.rs | *:server/client/src/lib.rs) set -- "$@" "$METTLE_MUTATED/$argument" --cap-lints allow ;;
+  test:server/src/lib.rs | *:server/core/src/lib.rs | *:server/client/src/lib.rs) set -- "$@" "$METTLE_MUTATED/$argument" --cap-lints allow ;;
   library:server/src/lib.rs) set -- "$@" "${METTLE_EMPTY:-$METTLE_MUTATED/$argument}" --cap-lints allow ;;
   library:server/*) set -- "$@" "$argument" ;;
   */src/lib.rs) set -- "$@" "${METTLE_EMPTY:-$argument}" --cap-lints allow ;;

@@ -95,7 +95,7 @@ mod tests {
     fn the_servers_copy_is_current() {
         let rows: Vec<String> = RENAMED.iter().map(|row| format!("    {row:?},\n")).collect();
         let table = format!("// Generated from scenarios/src/probes.rs.\n[\n{}]\n", rows.concat());
-        expect_test::expect_file!["../../server/src/probe/renamed.txt"].assert_eq(&table);
+        expect_test::expect_file!["../../server/core/src/probe/renamed.txt"].assert_eq(&table);
     }
 
     #[test]

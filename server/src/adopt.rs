@@ -11,12 +11,14 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
+use mettle_core::node::storage::snapshot::{STATE_FILE, STATE_FILE_NEW, remove_if_there};
+use mettle_core::node::{Fatal, membership::members_file};
+use mettle_core::wal;
+
 use crate::etcd_file::{Reader, SkippedChecks};
 use crate::flags::Flags;
-use crate::node::storage::snapshot::{STATE_FILE, STATE_FILE_NEW, remove_if_there};
-use crate::node::{Fatal, membership::members_file};
+use crate::server;
 use crate::snapshot_command::{Disk, MEMBER, Target};
-use crate::{server, wal};
 use directory::TAKEN;
 pub use directory::prepare;
 

@@ -12,10 +12,11 @@ mod srv;
 mod v2;
 mod v3;
 
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::platform::{Platform, real};
+
 use crate::flags::Flags;
 use crate::flags::discovery::Discovery;
-use crate::node::membership::members_file::MembersFile;
-use crate::platform::{Platform, real};
 use crate::process::runtime;
 use crate::process::signals::Stop;
 use crate::server::ReadyNotifier;

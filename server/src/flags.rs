@@ -86,7 +86,7 @@ pub struct Flags {
     listen_peer_urls: Vec<String>,
     /// Peer URLs to advertise to the rest of the cluster
     #[arg(long, env = "ETCD_INITIAL_ADVERTISE_PEER_URLS", value_delimiter = ',')]
-    #[arg(value_name = "URL,…", default_value = crate::config::UNSAID)]
+    #[arg(value_name = "URL,…", default_value = mettle_core::config::UNSAID)]
     initial_advertise_peer_urls: Vec<String>,
     /// Initial members of the cluster, for bootstrapping [default: this member alone]
     #[arg(long, env = "ETCD_INITIAL_CLUSTER", value_name = "NAME=URL,…")]

@@ -19,19 +19,20 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
+use mettle_core::config::{Config, cluster_id};
+use mettle_core::consensus::types::{AppendBatch, AppendToken, Stored};
+use mettle_core::identity::Identity;
+use mettle_core::limits::StoreLimits;
+use mettle_core::mvcc::{AppliedMark, Import, SnapshotBuilder, StoreError};
+use mettle_core::node::membership::initial_members::founders;
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::node::storage::snapshot::STATE_FILE;
+use mettle_core::platform::{Disk, real};
+use mettle_core::wal::{self, Options, Wal, WalError};
+
 use self::log::OldLog;
 use self::state::OldState;
-use crate::config::{Config, cluster_id};
-use crate::consensus::types::{AppendBatch, AppendToken, Stored};
 use crate::flags::Flags;
-use crate::identity::Identity;
-use crate::limits::StoreLimits;
-use crate::mvcc::{AppliedMark, Import, SnapshotBuilder, StoreError};
-use crate::node::membership::initial_members::founders;
-use crate::node::membership::members_file::MembersFile;
-use crate::node::storage::snapshot::STATE_FILE;
-use crate::platform::{Disk, real};
-use crate::wal::{self, Options, Wal, WalError};
 
 /// The lock file of a data directory, in every format.
 const LOCK: &str = "LOCK";

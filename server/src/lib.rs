@@ -1,4 +1,6 @@
 //! An etcd-compatible key-value server, written against a platform interface that is either real or simulated.
+//!
+//! This crate has the API, the flags, startup and the tools. Raft and storage are in the internal crate `mettle-core`.
 
 /// The etcd version whose API this server implements. A macro, so that it can be used in `concat!`.
 macro_rules! etcd_version {
@@ -10,40 +12,30 @@ macro_rules! etcd_version {
 #[cfg(not(madsim))]
 pub mod adopt;
 pub mod api;
-pub mod apply;
-pub mod auth;
 pub mod bolt;
-pub mod command;
-mod compat;
-pub mod config;
-pub mod consensus;
 #[cfg(not(madsim))]
 pub mod discovery;
-mod encoding;
 pub mod etcd_file;
+#[cfg(test)]
+mod fixtures;
 pub mod flags;
 #[cfg(not(madsim))]
 pub mod format1;
-pub mod histogram;
-pub mod identity;
-pub mod limits;
-mod meters;
-pub mod mvcc;
-pub mod node;
-pub mod peer;
-pub mod platform;
-pub mod probe;
 #[cfg(not(madsim))]
 pub mod process;
 pub mod proxy;
+mod reexports;
 pub mod server;
 #[cfg(not(madsim))]
 pub mod snapshot_command;
-pub mod transport;
-pub mod wal;
 #[cfg(not(madsim))]
 pub mod wal_dir;
-pub mod watch;
+
+pub use mettle_core::{planted, probe, threshold};
+pub use reexports::{
+    apply, auth, command, config, consensus, histogram, identity, limits, mvcc, node, peer,
+    platform, transport, wal, watch,
+};
 
 // Aliases for renamed items, kept for backward compatibility.
 #[doc(hidden)]

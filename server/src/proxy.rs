@@ -29,9 +29,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_client::Client;
+use mettle_core::listener::{serve, serve_with_drain};
+use mettle_core::platform::{Clock, Listener, timeout};
+use mettle_core::transport::Settings;
 
-use crate::platform::{Clock, Listener, timeout};
-use crate::transport::{Settings, serve, serve_with_drain};
 pub use config::ProxyConfig;
 use config::Setup;
 use state::State;

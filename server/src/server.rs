@@ -24,25 +24,28 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::maybe_done;
+use mettle_core::command::MemberRecord;
+use mettle_core::config::Config;
+use mettle_core::consensus;
+use mettle_core::identity::Identity;
+use mettle_core::internal::{
+    BallastInternals as _, ConfigInternals as _, EventLoopInternals as _, HandleInternals as _,
+};
+use mettle_core::limits::DRAIN_TIMEOUT;
+use mettle_core::node::event::Event;
+use mettle_core::node::event_loop::election_ticks;
+use mettle_core::node::membership::initial_members::others;
+use mettle_core::node::metrics::Metrics;
+use mettle_core::node::storage::ballast::Ballast;
+use mettle_core::node::storage::ballast_disk::BallastDisk;
+use mettle_core::node::wait_reasons::Reminder;
+use mettle_core::node::{BudgetedInbox, Fatal, Tasks, membership::known_peers_file};
+use mettle_core::peer::{ByteBudget, PeerRegistry, PeerService};
+use mettle_core::platform::{Platform, timeout};
 use tokio::sync::mpsc;
 
 use crate::api::AccessConfig;
-use crate::command::MemberRecord;
-use crate::config::Config;
-use crate::consensus;
-use crate::identity::Identity;
-use crate::limits::DRAIN_TIMEOUT;
-use crate::node::event::Event;
-use crate::node::event_loop::election_ticks;
-use crate::node::membership::initial_members::others;
-use crate::node::metrics::Metrics;
-use crate::node::storage::ballast::Ballast;
-use crate::node::storage::ballast_disk::BallastDisk;
-use crate::node::wait_reasons::Reminder;
-use crate::node::{BudgetedInbox, Fatal, Tasks, membership::known_peers_file};
-use crate::peer::{ByteBudget, PeerRegistry, PeerService};
 use crate::planted;
-use crate::platform::{Platform, timeout};
 use data_dir::{DataDir, End};
 use listeners::{Listeners, PeerPort, serve_peers};
 pub use offline::{Stopped, open_stopped};
@@ -161,7 +164,7 @@ async fn run_until(
         member.notify_when_ready(listening);
     }
     let Running { event_loop, handle, drain, .. } = member;
-    let mut running = Box::pin(event_loop.run(inbox));
+    let mut running = event_loop.run_boxed(inbox);
     tokio::select! {
         biased;
         ended = &mut running => return ended.map_err(End::Running),

@@ -8,15 +8,16 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use bytes::Bytes;
+use mettle_core::internal::MemberKindInternals as _;
+use mettle_core::node::storage::snapshot::{STATE_FILE, STATE_FILE_NEW};
+use mettle_core::node::{Fatal, storage::ballast};
+use mettle_core::platform::{Platform, real};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc;
 
 use crate::bolt::{ReadError, Source};
 use crate::etcd_file::{Reader, SkippedChecks, Summary};
 use crate::flags::{self, ParsedFlags, StartError};
-use crate::node::storage::snapshot::{STATE_FILE, STATE_FILE_NEW};
-use crate::node::{Fatal, storage::ballast};
-use crate::platform::{Platform, real};
 use crate::{server, wal_dir};
 use arguments::Arguments;
 
@@ -121,7 +122,7 @@ pub fn is_of_etcd(data_dir: &Path) -> bool {
 
 /// Looks for segments, because the WAL directory alone may be just a mount point or the symlink from `--wal-dir`.
 fn has_log(data_dir: &Path) -> bool {
-    has_segments(&data_dir.join(crate::wal::DIR))
+    has_segments(&data_dir.join(mettle_core::wal::DIR))
 }
 
 /// Returns whether `directory` holds WAL segments of this server. etcd's have the same extension but longer names.

@@ -8,8 +8,8 @@ use std::io;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use crate::platform::real::create_dir_durably;
-use crate::wal::DIR;
+use mettle_core::platform::real::create_dir_durably;
+use mettle_core::wal::DIR;
 
 /// Name of the lock file in the WAL directory.
 const LOCK: &str = "LOCK";

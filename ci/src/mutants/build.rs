@@ -14,10 +14,21 @@ use crate::cargo::{cargo, target};
 use crate::measured::{self, Compiled};
 
 /// The mutated libraries and their directories. `ci/wrappers/mutants.sh` names them too.
-const CRATES: [(&str, &str); 2] = [("mettle_server", "server"), ("mettle_client", "server/client")];
+const CRATES: [(&str, &str); 3] = [
+    ("mettle_server", "server"),
+    ("mettle_core", "server/core"),
+    ("mettle_client", "server/client"),
+];
 
 /// Parts of the paths of files that have no mutants: tests, and code that only serves the simulator.
-const TESTS: [&str; 4] = ["tests", "/golden.rs", "/bounds/page.rs", "/ignored/section.rs"];
+const TESTS: [&str; 6] = [
+    "tests",
+    "/fixtures.rs",
+    "/src/log.rs",
+    "/golden.rs",
+    "/bounds/page.rs",
+    "/ignored/section.rs",
+];
 const FOR_SIMULATOR: [&str; 6] = [
     "/invariants.rs",
     "/probe",

@@ -18,7 +18,9 @@ fn against(sources: &[Source], bugs: &BTreeSet<&str>) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut unplanted = bugs.clone();
     for Source { path, text } in sources.iter().filter(|it| {
-        ["server/src/", "server/client/src/"].iter().any(|dir| it.path.starts_with(dir))
+        ["server/src/", "server/core/src/", "server/client/src/"]
+            .iter()
+            .any(|dir| it.path.starts_with(dir))
     }) {
         for (at, _) in text.match_indices("planted!(") {
             let (before, site) = text.split_at(at);

@@ -96,7 +96,7 @@ fn the_servers_table_of_planted_bugs_is_current() {
         let cells = [bug.name(), bug.wrong(), bug.scenario(), &bug.checkers().join(", ")];
         writeln!(table, "| {} | {} |", cells.join(" | "), bug.seeds()).unwrap();
     }
-    expect_file!["../../../server/src/probe/planted.txt"].assert_eq(&table);
+    expect_file!["../../../server/core/src/probe/planted.txt"].assert_eq(&table);
 }
 
 #[test]

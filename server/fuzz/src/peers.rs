@@ -99,7 +99,7 @@ fn framed(message: &[u8]) -> Vec<u8> {
     [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat()
 }
 
-/// Builds a valid stream header. Must match `server/src/peer/header.rs`.
+/// Builds a valid stream header. Must match `server/core/src/peer/header.rs`.
 fn head() -> Head {
     let head = Head {
         format_version: PEER_FORMAT_VERSION,

@@ -63,7 +63,7 @@ pub fn log(bytes: &[u8]) {
     }
 }
 
-/// Builds a WAL segment with valid headers and checksums. Must match `server/src/wal/layout.rs`.
+/// Builds a WAL segment with valid headers and checksums. Must match `server/core/src/wal/layout.rs`.
 fn segment(bytes: &[u8]) -> Vec<u8> {
     let mut segment = b"METTLELG".to_vec();
     segment.extend(2_u32.to_le_bytes());

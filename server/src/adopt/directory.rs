@@ -7,11 +7,12 @@ use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
+use mettle_core::node::membership::members_file;
+use mettle_core::node::storage::snapshot::STATE_FILE;
+use mettle_core::wal;
+
 use crate::flags::Flags;
-use crate::node::membership::members_file;
-use crate::node::storage::snapshot::STATE_FILE;
 use crate::snapshot_command::{MEMBER, TAKEOVER_MARKER, has_entries, has_segments};
-use crate::wal;
 
 /// The name of etcd's directory after a takeover.
 pub(super) const TAKEN: &str = "member.etcd";

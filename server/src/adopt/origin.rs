@@ -3,9 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use mettle_core::command::{Body, LeaseGrant, LeaseRevoke, MemberRecord, TxnRequest};
+use mettle_core::config::peer_addr;
+
 use super::directory::{etcd_segments, wal_dir, with_extension};
-use crate::command::{Body, LeaseGrant, LeaseRevoke, MemberRecord, TxnRequest};
-use crate::config::peer_addr;
 use crate::etcd_file::{History, LastState, Member, Pending, Reader};
 use crate::flags::Flags;
 use crate::server::Origin;

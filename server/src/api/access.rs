@@ -16,14 +16,15 @@ use std::sync::Arc;
 
 use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use mettle_api::Call;
+use mettle_core::auth::{Access, AuthState, Caller, Owner, Policy};
+use mettle_core::command::{AuthChange, AuthError, Body, Proposable, Rejected};
+use mettle_core::internal::{HandleInternals as _, MemberKindInternals as _};
+use mettle_core::node::Handle;
+use mettle_core::platform::TlsSession;
 use tonic::Request;
 
 use super::Refusal;
-use crate::auth::{Access, AuthState, Caller, Owner, Policy};
-use crate::command::{AuthChange, AuthError, Body, Proposable, Rejected};
-use crate::node::Handle;
 use crate::planted;
-use crate::platform::TlsSession;
 
 /// Maximum number of times that a write is proposed, if the policy keeps changing before it is applied.
 const PROPOSALS_MAX: usize = 8;
@@ -248,8 +249,9 @@ fn for_command(caller: Caller, policy: &Policy, body: &Body) -> Caller {
 
 #[cfg(test)]
 mod tests {
+    use mettle_core::command::LeaseRevoke;
+
     use super::*;
-    use crate::command::LeaseRevoke;
 
     #[test]
     fn a_rejected_command_is_retried_once_auth_is_disabled() {

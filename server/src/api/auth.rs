@@ -7,15 +7,15 @@ use std::sync::Arc;
 use base64::Engine as _;
 use mettle_api::etcdserverpb::auth_server;
 use mettle_api::{Call, etcdserverpb as pb};
+use mettle_core::auth::{Policy, ROOT};
+use mettle_core::command::{AuthChange, AuthError, KeyRange, PasswordHash, Permission};
+use mettle_core::limits::AUTH_NAME_BYTES_MAX;
+use mettle_core::node::Handle;
 use tonic::{Request, Response, Status};
 
 use super::Refusal;
 use super::access::{Credentials, Permit, authorize, open};
 use super::response::header;
-use crate::auth::{Policy, ROOT};
-use crate::command::{AuthChange, AuthError, KeyRange, PasswordHash, Permission};
-use crate::limits::AUTH_NAME_BYTES_MAX;
-use crate::node::Handle;
 
 type Reply<T> = Result<Response<T>, Status>;
 

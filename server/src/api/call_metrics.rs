@@ -16,6 +16,9 @@ use bytes::Bytes;
 use http::{HeaderMap, Request, Response};
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt as _;
+use mettle_core::histogram::Histogram;
+use mettle_core::platform::{BoxFuture, Clock};
+use mettle_core::transport::is_grpc;
 use prost_reflect::MethodDescriptor;
 use tonic::Status;
 use tonic::body::Body;
@@ -25,10 +28,7 @@ use super::gateway::{descriptors, path};
 use super::message_count::MessageCounter;
 use super::metrics::Page;
 use super::protocol_error::ProtocolError;
-use crate::histogram::Histogram;
-use crate::platform::{BoxFuture, Clock};
 use crate::probe;
-use crate::transport::is_grpc;
 
 /// The names of the gRPC status codes, indexed by code.
 const CODES: [&str; 17] = [

@@ -3,17 +3,17 @@
 use std::net::SocketAddr;
 use std::time::SystemTime;
 
-use mettle_api::Call;
-use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::cluster_server;
+use mettle_api::{Call, etcdserverpb as pb};
+use mettle_core::command::{MemberChangeKind, MemberRecord};
+use mettle_core::config::{Config, peer_addr};
+use mettle_core::internal::{HandleInternals as _, MemberKindInternals as _};
+use mettle_core::node::Handle;
 use tonic::{Request, Response, Status};
 
 use super::Refusal;
 use super::access::{Permit, authorize, open};
 use super::response::header;
-use crate::command::{MemberChangeKind, MemberRecord};
-use crate::config::{Config, peer_addr};
-use crate::node::Handle;
 use crate::planted;
 
 const IS_REPLICA: &str = "etcdserver: can only promote a learner member which is not a read replica: restart it \

@@ -14,14 +14,14 @@ mod queue;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use mettle_core::auth::Owner;
+use mettle_core::command::{KeyRange, Rejected};
+use mettle_core::limits::CONTENDERS_MAX;
+use mettle_core::node::{Handle, NodeError};
 use tokio::sync::Semaphore;
 use tonic::Status;
 
 use super::Refusal;
-use crate::auth::Owner;
-use crate::command::{KeyRange, Rejected};
-use crate::limits::CONTENDERS_MAX;
-use crate::node::{Handle, NodeError};
 use crate::planted;
 
 /// The Lock and Election services of a client listener.

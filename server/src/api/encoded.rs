@@ -7,12 +7,12 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use http::{HeaderMap, HeaderValue};
 use http_body::Frame;
 use http_body_util::StreamBody;
+use mettle_core::transport::PREFIX_BYTES;
 use prost::Message;
 use tonic::Status;
 use tonic::body::Body;
 
 use super::Refusal;
-use crate::transport::PREFIX_BYTES;
 
 /// The `grpc-status` value for OK.
 const STATUS_OK: HeaderValue = HeaderValue::from_static("0");

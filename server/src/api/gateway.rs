@@ -22,6 +22,8 @@ use http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderName};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
+use mettle_core::platform::Disk;
+use mettle_core::transport::Deadline;
 use prost_reflect::{DescriptorPool, MethodDescriptor};
 use tokio::sync::Semaphore;
 use tonic::body::Body;
@@ -30,8 +32,6 @@ use tower_service::Service as _;
 
 use super::RequireLeader;
 use super::http::text;
-use crate::platform::Disk;
-use crate::transport::Deadline;
 use requests::Requests;
 use responses::answer;
 

@@ -14,15 +14,15 @@ use std::task::{Context, Poll};
 use futures_util::future::{Either, ready};
 use http::{HeaderName, HeaderValue, Request, Response};
 use http_body::Body as _;
+use mettle_core::limits::INFLATED_BYTES_MAX;
+use mettle_core::peer::ByteBudget;
+use mettle_core::platform::BoxFuture;
+use mettle_core::transport::is_grpc;
 use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
 use super::ProtocolError;
-use crate::limits::INFLATED_BYTES_MAX;
-use crate::peer::ByteBudget;
-use crate::platform::BoxFuture;
-use crate::transport::is_grpc;
 use messages::{Direction, recoded};
 
 pub(super) const ENCODING: HeaderName = HeaderName::from_static("grpc-encoding");

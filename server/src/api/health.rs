@@ -7,12 +7,13 @@ use mettle_api::health::health_check_response::ServingStatus;
 use mettle_api::health::{
     HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse, health_server,
 };
+use mettle_core::internal::MemberKindInternals as _;
+use mettle_core::node::Handle;
 use tokio::sync::watch::Receiver;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Request, Response, Status};
 
 use super::{Refusal, SERVICES};
-use crate::node::Handle;
 use crate::planted;
 
 /// The Health service of a member.

@@ -11,14 +11,15 @@ use axum::Router;
 use axum::routing::any;
 use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode, Uri};
+use mettle_core::command::{KeyRange, RangeRequest};
+use mettle_core::internal::{HandleInternals as _, MemberKindInternals as _};
+use mettle_core::node::Handle;
+use mettle_core::platform::timeout;
 
 use super::call_metrics::Calls;
 use super::metrics;
 use super::response::read;
 use super::versions::{SERVER, Versions};
-use crate::command::{KeyRange, RangeRequest};
-use crate::node::Handle;
-use crate::platform::timeout;
 
 /// Timeout of a health check's read.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(5);

@@ -10,13 +10,13 @@ use std::task::{Context, Poll};
 use futures_util::future::Either;
 use http::header::{ACCESS_CONTROL_ALLOW_ORIGIN, HOST, ORIGIN, VARY};
 use http::{HeaderValue, Request, Response, StatusCode, Version};
+use mettle_core::node::Handle;
+use mettle_core::platform::{BoxFuture, TlsSession};
+use mettle_core::transport::is_grpc;
 use tonic::body::Body;
 use tower_service::Service;
 
 use super::{gateway, no_page};
-use crate::node::Handle;
-use crate::platform::{BoxFuture, TlsSession};
-use crate::transport::is_grpc;
 
 const WRONG_HOST: &str = "the Host header is not in --host-whitelist; add it, or use TLS\n";
 const COMMON_NAME: &str = "CommonName of client sending a request against gateway will be ignored and not used as expected\n";

@@ -5,19 +5,22 @@ mod reads;
 use http::Extensions;
 use mettle_api::etcdserverpb::kv_server;
 use mettle_api::{Call, etcdserverpb as pb};
+use mettle_core::command::{
+    CompactRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
+};
+use mettle_core::internal::HandleInternals as _;
+use mettle_core::meters::Operation;
+use mettle_core::node::Handle;
+use mettle_core::wire::IntoProto;
 use prost::Message;
 use prost::encoding::encoded_len_varint;
 use tonic::{Request, Response, Status};
 
 use super::access::{authorize, open};
-use super::convert::IntoProto;
 use super::range_stream::{self, Pieces};
 use super::response::header;
 use super::response_budget::STREAM_CHUNK_TIMEOUT;
 use super::{Refusal, validate};
-use crate::command::{CompactRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest};
-use crate::meters::Operation;
-use crate::node::Handle;
 use crate::planted;
 
 /// The KV service of a member.

@@ -8,6 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::{Either, Map};
 use http::{Request, Response};
 use mettle_api::etcdserverpb::kv_server::{Kv as _, KvServer};
+use mettle_core::platform::BoxFuture;
 use prost::Message;
 use tonic::Status;
 use tonic::body::Body;
@@ -17,7 +18,6 @@ use tower_service::Service;
 use super::kv::Kv;
 use super::response_budget::written;
 use super::{gzip, unary};
-use crate::platform::BoxFuture;
 
 /// The path prefix of the KV service.
 const KV: &str = "/etcdserverpb.KV/";

@@ -9,16 +9,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use mettle_api::etcdserverpb as pb;
+use mettle_core::command::{KeyValue, RangeRequest, RangeResponse};
+use mettle_core::mvcc::{PageCursor, PinnedView, RangePage};
+use mettle_core::node::Handle;
+use mettle_core::wire::IntoProto as _;
 use prost::Message as _;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::convert::IntoProto as _;
 use super::response::{header, read, read_on};
 use super::{ProtocolError, Refusal, encoded};
-use crate::command::{KeyValue, RangeRequest, RangeResponse};
-use crate::mvcc::{PageCursor, PinnedView, RangePage};
-use crate::node::Handle;
 use crate::probe;
 
 /// Maximum size of a response message.

@@ -6,18 +6,19 @@ use std::pin::Pin;
 
 use bytes::Bytes;
 use futures_util::TryStreamExt as _;
-use keep_alive::KeepAliveBatcher;
 use mettle_api::etcdserverpb::lease_server;
 use mettle_api::{Call, etcdserverpb as pb};
+use mettle_core::command::{AuthError, LeaseGrant, LeaseRevoke};
+use mettle_core::internal::HandleInternals as _;
+use mettle_core::node::Handle;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::access::{Credentials, Permit, authorize, open};
 use super::response::{header, read};
 use super::{Refusal, require_leader};
-use crate::command::{AuthError, LeaseGrant, LeaseRevoke};
-use crate::node::Handle;
 use crate::{planted, probe};
+use keep_alive::KeepAliveBatcher;
 
 /// Maximum lease TTL, in seconds.
 ///

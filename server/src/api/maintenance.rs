@@ -7,15 +7,16 @@ use futures_util::{Stream, stream};
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_api::etcdserverpb::maintenance_server;
 use mettle_api::{Call, etcdserverpb as pb};
+use mettle_core::command::{Alarm, CorruptAlarm};
+use mettle_core::internal::HandleInternals as _;
+use mettle_core::node::Handle;
 use tonic::{Request, Response, Status};
 
 use super::Refusal;
 use super::access::{authorize, open};
 use super::response::{header, header_in, read, read_on};
 use super::versions::{self, Versions};
-use crate::command::{Alarm, CorruptAlarm};
 use crate::etcd_file::Writer;
-use crate::node::Handle;
 use crate::planted;
 
 /// The storage version of the file that `Maintenance.Snapshot` sends.

@@ -1,6 +1,6 @@
 //! Counts the gRPC messages in a body that arrives in arbitrary pieces.
 
-use crate::transport::PREFIX_BYTES;
+use mettle_core::transport::PREFIX_BYTES;
 
 /// The position within a stream of length-prefixed messages.
 #[derive(Default)]

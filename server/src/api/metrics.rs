@@ -16,13 +16,14 @@ mod repairs;
 mod requests;
 mod storage;
 
-pub(super) use page::Page;
+use mettle_core::internal::{HandleInternals as _, PeerCountersInternals as _};
+use mettle_core::node::Handle;
+use mettle_core::node::metrics::Metrics;
+use mettle_core::peer::PeerCounters;
 
 use super::call_metrics::Calls;
 use super::versions::{self, Versions};
-use crate::node::Handle;
-use crate::node::metrics::Metrics;
-use crate::peer::PeerCounters;
+pub(super) use page::Page;
 
 /// Renders all metrics of a member, including its gRPC call metrics.
 pub(super) fn render(node: &Handle, calls: &Calls) -> String {
@@ -165,7 +166,7 @@ fn write_budgets(page: &mut Page, node: &Handle) {
     page.gauge(
         "mettle_reserved_bytes",
         "Memory reserved for requests in progress and unread responses.",
-        budgets.into_iter().map(crate::peer::ByteBudget::taken_bytes).sum::<usize>(),
+        budgets.into_iter().map(mettle_core::peer::ByteBudget::taken_bytes).sum::<usize>(),
     );
 }
 

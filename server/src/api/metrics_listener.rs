@@ -10,13 +10,13 @@ use std::task::{Context, Poll};
 
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Request, Response, StatusCode};
+use mettle_core::node::Handle;
+use mettle_core::platform::BoxFuture;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tower_service::Service;
 
 use super::Calls;
-use crate::node::Handle;
-use crate::platform::BoxFuture;
 
 /// Serves only the health, version and metrics endpoints. [`MetricsService::open`] affects all clones.
 #[derive(Clone, Default)]

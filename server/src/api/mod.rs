@@ -1,7 +1,7 @@
 //! etcd's client gRPC services, one per file. This layer converts between protobuf and the server's own types.
 //!
-//! A request takes four steps: the protobuf message is converted to a [`command`](crate::command) type (`convert`),
-//! etcd's request checks are applied (`validate`, `access`), the [node](crate::node::Handle) proposes it or confirms a read
+//! A request takes four steps: the protobuf message is converted to a [`command`](mettle_core::command) type (`convert`),
+//! etcd's request checks are applied (`validate`, `access`), the [node](mettle_core::node::Handle) proposes it or confirms a read
 //! index, and the response is returned with a header of `{cluster_id, member_id, revision, raft_term}`. A failure is a
 //! [`Refusal`], which `status` maps to a gRPC code and etcd's exact error text. Protocol-level errors, such as
 //! malformed or oversized messages, are defined in `protocol_error`.
@@ -20,7 +20,6 @@ mod auth;
 mod call_metrics;
 mod cluster;
 mod concurrency;
-mod convert;
 mod encoded;
 mod gateway;
 mod gzip;
@@ -42,7 +41,6 @@ mod reflection;
 mod require_leader;
 mod response;
 mod response_budget;
-mod status;
 mod unary;
 mod validate;
 mod versions;
@@ -52,6 +50,7 @@ use std::sync::Arc;
 
 use ::http::{Method, Request, Response, StatusCode};
 use axum::middleware::{Next, from_fn};
+pub use http_access::{HttpAccess, HttpConfig};
 use mettle_api::etcdserverpb::auth_server::{self, AuthServer};
 use mettle_api::etcdserverpb::cluster_server::{self, ClusterServer};
 use mettle_api::etcdserverpb::kv_server::{self, KvServer};
@@ -61,26 +60,24 @@ use mettle_api::etcdserverpb::watch_server;
 use mettle_api::health::health_server::{self, HealthServer};
 use mettle_api::v3electionpb::election_server::{self, ElectionServer};
 use mettle_api::v3lockpb::lock_server::{self, LockServer};
+use mettle_core::auth::AuthConfig;
+use mettle_core::limits::{JSON_VALUES_MAX, JSON_VALUES_PER_OP};
+use mettle_core::node::Handle;
+use mettle_core::transport::{self, Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc};
+pub use mettle_core::wire::Refusal;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tonic_reflection::pb::{v1, v1alpha};
 use tower_layer::Layer as _;
 
-use crate::auth::AuthConfig;
-use crate::limits::{JSON_VALUES_MAX, JSON_VALUES_PER_OP};
-use crate::node::Handle;
-use crate::transport::{self, Deadline, DeadlineLayer, Limit, LimitLayer, is_grpc};
-
 pub use call_metrics::{Calls, Counted};
 pub use gzip::Gzip;
-pub use http_access::{HttpAccess, HttpConfig};
 pub use kv_fast_path::KvFastPath;
 pub use metrics_listener::MetricsService;
 use protocol_error::ProtocolError;
 pub use protocol_filter::{Protocol, ProtocolFilter};
 pub use require_leader::RequireLeader;
-pub use status::Refusal;
 
 /// A member's authentication and HTTP access settings. The defaults match etcd's.
 #[derive(Clone, Debug, Default)]
@@ -96,7 +93,7 @@ pub struct AccessConfig {
 /// # Source
 /// etcd `grpcOverheadBytes`.
 ///
-/// [`Config::max_request_bytes`]: crate::config::Config::max_request_bytes
+/// [`Config::max_request_bytes`]: mettle_core::config::Config::max_request_bytes
 pub(crate) const OVERHEAD_BYTES: usize = 512 << 10;
 
 /// The paths with client-streaming requests, on which a client may stay idle indefinitely.
@@ -152,7 +149,7 @@ pub fn refusal_probes() -> impl Iterator<Item = &'static str> {
 
 /// Returns those of [`refusal_probes`] that stand for the errors of access control and of an arbiter.
 pub fn access_refusal_probes() -> impl Iterator<Item = &'static str> {
-    status::ACCESS_REFUSALS.iter().map(|refusal| refusal.code_and_text().1)
+    mettle_core::wire::ACCESS_REFUSALS.iter().map(|refusal| refusal.code_and_text().1)
 }
 
 /// Returns the path of every client method. Each is also a coverage probe, hit on the method's first call.

@@ -10,14 +10,14 @@ use std::task::{Context, Poll};
 
 use futures_util::future::Either;
 use http::{Request, Response, StatusCode};
+use mettle_core::platform::BoxFuture;
+use mettle_core::transport::is_grpc;
 use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
 use super::protocol_error::ProtocolError;
 use super::{SERVICES, gateway, no_page, service, unserved};
-use crate::platform::BoxFuture;
-use crate::transport::is_grpc;
 
 /// The protocol that a client listener accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,15 +11,15 @@ use std::pin::Pin;
 
 use futures_util::{Stream, stream};
 use mettle_api::etcdserverpb as pb;
+use mettle_core::command::{RangeRequest, SortOrder, SortTarget};
+use mettle_core::mvcc::PageCursor;
+use mettle_core::node::Handle;
+use mettle_core::wire::IntoProto as _;
 use tonic::Status;
 
 use super::Refusal;
-use super::convert::IntoProto as _;
 use super::response::{header, read};
 use super::response_budget::ResponsePermit;
-use crate::command::{RangeRequest, SortOrder, SortTarget};
-use crate::mvcc::PageCursor;
-use crate::node::Handle;
 
 /// The stream of response chunks.
 pub(super) type Pieces =
@@ -79,7 +79,7 @@ impl RangeCursor {
         let revision = *self.revision.get_or_insert(found.revision);
         found.count = *self.count.get_or_insert(found.count);
         let mut piece = found.under(header(&self.node, revision));
-        crate::probe::at_limit!("bound-response-bytes", rest.is_some());
+        mettle_core::at_limit!("bound-response-bytes", rest.is_some());
         if rest.is_some() {
             piece = pb::RangeResponse { kvs: piece.kvs, ..pb::RangeResponse::default() };
         }

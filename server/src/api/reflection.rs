@@ -14,6 +14,7 @@ use std::task::{Context, Poll};
 
 use futures_util::{Stream, StreamExt as _};
 use http::Uri;
+use mettle_core::platform::BoxFuture;
 use prost_reflect::{DescriptorPool, FileDescriptor};
 use tonic::body::Body;
 use tonic::server::NamedService;
@@ -27,7 +28,6 @@ use tonic_reflection::pb::{v1, v1alpha};
 use tower_service::Service;
 
 use super::{ProtocolError, SERVICES};
-use crate::platform::BoxFuture;
 use crate::probe;
 
 /// The path of the only reflection method. `ALPHA_PATH` is its `v1alpha` equivalent.

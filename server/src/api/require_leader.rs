@@ -10,13 +10,13 @@ use std::task::{Context, Poll};
 use futures_util::future::{Either, FutureExt as _, Ready, ready};
 use futures_util::stream::{self, BoxStream, Stream, StreamExt as _};
 use http::{HeaderMap, HeaderName, Request, Response};
+use mettle_core::node::Handle;
+use mettle_core::transport::is_grpc;
 use tonic::Status;
 use tonic::body::Body;
 use tower_service::Service;
 
 use super::Refusal;
-use crate::node::Handle;
-use crate::transport::is_grpc;
 use crate::{planted, probe};
 
 /// Number of consecutive leaderless checks after which a stream ends.

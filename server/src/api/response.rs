@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use mettle_api::etcdserverpb::ResponseHeader;
+use mettle_core::internal::HandleInternals as _;
+use mettle_core::mvcc::{ApplyResult, Store, StoreError};
+use mettle_core::node::event::Event;
+use mettle_core::node::{Handle, NodeStatus};
+use mettle_core::platform::{reading, timeout};
+use mettle_core::wire::Refusal;
 
-use super::status::Refusal;
-use crate::mvcc::{ApplyResult, Store, StoreError};
-use crate::node::event::Event;
-use crate::node::{Handle, NodeStatus};
 use crate::planted;
-use crate::platform::{reading, timeout};
 
 /// Builds a response header for `revision`.
 pub(super) fn header(node: &Handle, revision: i64) -> ResponseHeader {

@@ -9,15 +9,15 @@ use std::time::Duration;
 
 use http::Response;
 use http_body_util::BodyExt as _;
+use mettle_core::node::Handle;
+use mettle_core::peer::{ByteBudget, BytePermit};
+use mettle_core::platform::timeout;
+use mettle_core::transport::SendTimeout;
 use tonic::body::Body;
 
 use super::Refusal;
 use super::encoded::Encoded;
 use super::large_range::StreamedRange;
-use crate::node::Handle;
-use crate::peer::{ByteBudget, BytePermit};
-use crate::platform::timeout;
-use crate::transport::SendTimeout;
 
 /// Time within which a client must accept the next chunk of a large response. Reads wait longer than this for a permit.
 pub(super) const CHUNK_TIMEOUT: SendTimeout = SendTimeout(Duration::from_secs(5));
@@ -43,7 +43,7 @@ impl ResponsePermit {
     /// # Errors
     /// Returns [`Refusal::TooManyRequests`] if the memory does not become available within the request timeout.
     pub(super) async fn wait(node: &Handle, bytes: u64) -> Result<ResponsePermit, Refusal> {
-        crate::probe::at_limit!(
+        mettle_core::at_limit!(
             "bound-answers-bytes",
             bytes > (node.answers().bytes_max() - node.answers().taken_bytes()) as u64
         );

@@ -8,14 +8,13 @@ use http::header::CONTENT_TYPE;
 use http::{Response, Version};
 use http_body::Frame;
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
+use mettle_core::transport::PREFIX_BYTES;
 use prost::Message;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codec::{BufferSettings, EncodeBody, SingleMessageCompressionOverride};
 use tonic::metadata::GRPC_CONTENT_TYPE;
 use tonic_prost::ProstEncoder;
-
-use crate::transport::PREFIX_BYTES;
 
 /// Maximum size of a request that is decoded here: one HTTP/2 frame, which is below any limit on requests.
 const REQUEST_BYTES_MAX: usize = 16 << 10;

@@ -5,10 +5,10 @@
 
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_api::{Call, etcdserverpb as pb};
+use mettle_core::node::Handle;
 
 use super::Refusal;
 use super::access::Permit;
-use crate::node::Handle;
 
 /// The etcd version whose API this server implements.
 ///

@@ -15,14 +15,16 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll, ready};
 
-use body::{ChunkedBody, PendingResponse, WriteState};
-use bytes::Bytes;
 use futures_util::stream::{Empty, empty};
 use futures_util::task::AtomicWaker;
-use mettle_api::etcdserverpb::watch_create_request::FilterType;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_api::etcdserverpb::watch_server::{self, WatchServer};
 use mettle_api::{Call, etcdserverpb as pb};
+use mettle_core::auth::Owner;
+use mettle_core::internal::{HandleInternals as _, HubInternals as _};
+use mettle_core::node::Handle;
+use mettle_core::platform::BoxFuture;
+use mettle_core::watch::{Hub, NO_WATCHER, StreamId, WatchBody, WatchRejected, WatchResponse};
 use tokio_stream::Stream;
 use tonic::body::Body;
 use tonic::server::NamedService;
@@ -32,14 +34,8 @@ use tower_service::Service;
 use super::access::{Credentials, authorize, open};
 use super::response::header;
 use super::{Refusal, require_leader};
-use crate::auth::Owner;
-use crate::command::KeyRange;
-use crate::node::Handle;
-use crate::platform::BoxFuture;
-use crate::watch::{
-    Hub, NO_WATCHER, StreamId, WatchBody, WatchRejected, WatchRequest, WatchResponse,
-};
 use crate::{planted, probe};
+use body::{ChunkedBody, PendingResponse, WriteState};
 
 /// The Watch service of a member. tonic decodes the requests, and [`ChunkedBody`] encodes the responses.
 #[derive(Clone)]
@@ -276,25 +272,6 @@ impl Drop for ResponseStream {
         // A second panic would abort the process, and hide the one that poisoned the lock.
         if let Ok(mut hub) = self.node.hub().lock() {
             hub.close(self.stream);
-        }
-    }
-}
-
-impl From<pb::WatchCreateRequest> for WatchRequest {
-    /// As in etcd, an empty key means the smallest key, and unknown filters are ignored.
-    fn from(wire: pb::WatchCreateRequest) -> Self {
-        let leave_out = |filter: FilterType| wire.filters.contains(&filter.into());
-        let (no_put, no_delete) = (leave_out(FilterType::Noput), leave_out(FilterType::Nodelete));
-        let key = if wire.key.is_empty() { Bytes::from_static(b"\0") } else { wire.key };
-        WatchRequest {
-            range: KeyRange { key, range_end: wire.range_end },
-            start_revision: wire.start_revision,
-            watch_id: wire.watch_id,
-            progress_notify: wire.progress_notify,
-            no_put,
-            no_delete,
-            prev_kv: wire.prev_kv,
-            fragment: wire.fragment,
         }
     }
 }

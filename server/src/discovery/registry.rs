@@ -11,8 +11,8 @@ mod tests;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::config::peer_addr;
-use crate::platform::Clock;
+use mettle_core::config::peer_addr;
+use mettle_core::platform::Clock;
 
 /// The initial delay between polls. It doubles after each poll.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -9,10 +9,11 @@
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use mettle_core::config::{is_secure, peer_addr, place};
+use mettle_core::platform::Platform;
+
 use super::dns::Resolver;
-use crate::config::{is_secure, peer_addr, place};
 use crate::flags::discovery::SrvSettings;
-use crate::platform::Platform;
 
 /// The SRV service names for peers, each with its URL scheme.
 const SERVICES: [(&str, &str); 2] = [("_etcd-server-ssl", "https"), ("_etcd-server", "http")];

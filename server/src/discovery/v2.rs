@@ -12,12 +12,12 @@ use http::header::{CONTENT_TYPE, HOST};
 use http::{Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper_util::rt::TokioIo;
+use mettle_core::platform::real::ExternalNet;
+use mettle_core::platform::{Clock, timeout};
 use serde::Deserialize;
 
 use super::registry::{Entry, Failure, Registry};
 use crate::flags::discovery::Endpoint;
-use crate::platform::real::ExternalNet;
-use crate::platform::{Clock, timeout};
 
 /// The total timeout for connecting, sending a request and reading its response.
 const TIMEOUT: Duration = Duration::from_secs(10);

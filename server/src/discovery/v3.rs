@@ -12,14 +12,14 @@ use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::{AuthenticateRequest, PutRequest, RangeRequest};
 use mettle_api::mvccpb::KeyValue;
+use mettle_core::platform::Clock;
+use mettle_core::platform::real::ExternalNet;
+use mettle_core::transport::{Channel, Settings};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Status};
 
 use super::registry::{Entry, Failure, Registry};
 use crate::flags::discovery::{Endpoint, V3Settings};
-use crate::platform::Clock;
-use crate::platform::real::ExternalNet;
-use crate::transport::{Channel, Settings};
 
 /// A client for one cluster's keys at a v3 discovery service.
 pub(super) struct Service {

@@ -5,11 +5,11 @@
 
 use bytes::Bytes;
 use mettle_api::authpb;
+use mettle_core::auth::{Policy, User};
+use mettle_core::command::PasswordHash;
 use prost::Message;
 
-use crate::auth::{Policy, User};
 use crate::bolt::{File, ReadError, Source};
-use crate::command::{KeyRange, PasswordHash, Permission};
 
 const SETTINGS: &str = "auth";
 const USERS: &str = "authUsers";
@@ -83,16 +83,4 @@ pub(super) fn buckets(policy: &Policy) -> [(&'static str, Items); 3] {
         (name.clone().into_bytes(), record.encode_to_vec())
     });
     [(SETTINGS, settings), (USERS, users.collect()), (ROLES, roles.collect())]
-}
-
-impl From<authpb::Permission> for Permission {
-    fn from(authpb::Permission { perm_type, key, range_end }: authpb::Permission) -> Permission {
-        Permission { kind: perm_type, range: KeyRange { key, range_end } }
-    }
-}
-
-impl From<Permission> for authpb::Permission {
-    fn from(Permission { kind, range }: Permission) -> authpb::Permission {
-        authpb::Permission { perm_type: kind, key: range.key, range_end: range.range_end }
-    }
 }

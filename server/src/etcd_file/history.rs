@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use mettle_core::identity::Identity;
 use prost::Message as _;
 use serde::Deserialize;
 
 use super::log::{ENTRY, Entry, Pending, damaged, records};
 use crate::bolt::ReadError;
-use crate::identity::Identity;
 
 /// Record types of the WAL, besides [`ENTRY`].
 const METADATA: i64 = 1;

@@ -13,12 +13,12 @@ mod log;
 mod read;
 mod write;
 
+use mettle_core::mvcc::Revision;
+
 pub use history::{History, LastState, Member};
 pub use log::{Pending, last_request};
 pub use read::{FileError, Reader, SkippedChecks, Summary};
 pub use write::Writer;
-
-use crate::mvcc::Revision;
 
 /// The bucket of all changes. Each key is a revision, and each value a `mvccpb.KeyValue`.
 const KEY: &str = "key";

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use mettle_api::mvccpb;
+use mettle_core::auth::{AuthState, Policy};
+use mettle_core::command::KeyValue;
+use mettle_core::mvcc::{AppliedMark, Lease, Revision, SnapshotBuilder, StorePosition};
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
 use super::history::{Member, stored_member};
 use super::{KEY, LEASE, LeaseRecord, MEMBERS, META, auth};
-use crate::auth::{AuthState, Policy};
 use crate::bolt::{File, ReadError, Source};
-use crate::command::KeyValue;
-use crate::mvcc::{AppliedMark, Lease, Revision, SnapshotBuilder, StorePosition};
 
 /// The size of a bbolt file is a multiple of this, so a remainder of 32 bytes indicates a trailing SHA-256.
 const SECTOR_BYTES: u64 = 512;

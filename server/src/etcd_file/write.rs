@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use mettle_api::mvccpb;
+use mettle_core::command::KeyValue;
+use mettle_core::mvcc::{
+    BackupView, Lease, Revision, ScanCursor, Store, StoreError, StorePosition,
+};
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
 use super::auth::{self, Items};
 use super::{EMPTY, KEY, LEASE, LeaseRecord, META, revision_key};
 use crate::bolt::{Bucket, Measure, Tree, head};
-use crate::command::KeyValue;
-use crate::mvcc::{BackupView, Lease, Revision, ScanCursor, Store, StoreError, StorePosition};
 use crate::planted;
 
 /// The first page after the meta pages, the freelist and the root bucket.

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
+use mettle_core::auth::{AuthConfig, TokenKind};
 
 use super::go_duration::time;
 use super::{FlagError, Flags};
 use crate::api::{AccessConfig, HttpConfig};
-use crate::auth::{AuthConfig, TokenKind};
 
 /// The costs that bcrypt supports.
 const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
@@ -122,7 +122,7 @@ fn jwt(options: &BTreeMap<String, String>) -> Result<TokenKind, String> {
     };
     let method = options.get("sign-method").ok_or("the option sign-method is missing")?;
     let (private, public) = (read("priv-key")?, read("pub-key")?);
-    let jwt = crate::auth::jwt::Jwt::new(method, private.as_deref(), public.as_deref())?;
+    let jwt = mettle_core::auth::jwt::Jwt::new(method, private.as_deref(), public.as_deref())?;
     Ok(TokenKind::Signed(std::sync::Arc::new(jwt)))
 }
 

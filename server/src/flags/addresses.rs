@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 
+use mettle_core::config::resolve;
+
 use super::FlagError;
-use crate::config::resolve;
 
 /// Resolves `urls` and removes duplicates, since one address may be listed with both `http` and `https`.
 pub(super) fn addresses<'u>(

@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs as _};
 
+use mettle_core::config::{InitialMember, UNSAID, host, place};
+
 use super::addresses::in_url;
 use super::{FlagError, Flags};
-use crate::config::{InitialMember, UNSAID, host, place};
 
 impl Flags {
     /// Returns the client URLs to advertise: `--advertise-client-urls`, or else the listen URLs.

@@ -3,10 +3,10 @@
 use std::ops::RangeInclusive;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use mettle_core::config::Config;
+use mettle_core::limits::{Limits, RESERVED_DESCRIPTORS, StoreLimits};
 
 use super::FlagError;
-use crate::config::Config;
-use crate::limits::{Limits, RESERVED_DESCRIPTORS, StoreLimits};
 
 #[cfg(test)]
 mod page;

@@ -4,12 +4,14 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use mettle_core::config::{Config, InitialMember, Retention, is_socket, peer_addr, place, resolve};
+use mettle_core::consensus::MemberKind;
+use mettle_core::internal::MemberKindInternals as _;
+use mettle_core::limits::{Limits, StoreLimits};
+
 use super::addresses::{address, addresses, in_url};
 use super::go_duration::time;
 use super::{ClusterState, CompactionMode, FlagError, Flags, SNAPSHOT_COUNT};
-use crate::config::{Config, InitialMember, Retention, is_socket, peer_addr, place, resolve};
-use crate::consensus::MemberKind;
-use crate::limits::{Limits, StoreLimits};
 
 /// The value used for `--watch-progress-notify-interval 0`.
 const PROGRESS_AFTER: Duration = Duration::from_mins(10);

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
+use mettle_core::limits::CorruptionChecks;
 
 use super::go_duration::time;
-use crate::limits::CorruptionChecks;
 
 const AT_START: &str = "InitialCorruptCheck";
 const AFTER_COMPACTION: &str = "CompactHashCheck";

@@ -13,11 +13,11 @@ use std::time::Duration;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
+use mettle_core::platform::real::Trust;
 
 use super::go_duration::time;
 use super::security::{both_or_none, needed};
 use super::{ClusterState, FlagError, Flags, secrets};
-use crate::platform::real::Trust;
 pub(crate) use endpoint::Endpoint;
 
 /// The value used when a discovery timeout is set to 0.

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
+use mettle_core::config::{host, is_secure, peer_addr};
+use mettle_core::platform::real::{ClientAuth, Credentials, Files, Security, TlsPolicy, Version};
 
 use super::addresses::{address, addresses, in_url};
 use super::{FlagError, Flags};
-use crate::config::{host, is_secure, peer_addr};
-use crate::platform::real::{ClientAuth, Credentials, Files, Security, TlsPolicy, Version};
 
 /// The error for an `https` metrics URL without a certificate.
 ///

@@ -1,14 +1,13 @@
 //! Converts the log entries of format 1.
 
 use bytes::Bytes;
-use serde::Deserialize;
-
-use crate::command::{
+use mettle_core::command::{
     Attributes, Body, Command, CompactRequest, DeleteRangeRequest, DigestReport, Header,
     ProposalId, PutRequest, TxnRequest,
 };
-use crate::consensus::types::{Entry, Index, Payload, Term};
-use crate::identity::BootId;
+use mettle_core::consensus::types::{Entry, Index, Payload, Term};
+use mettle_core::identity::BootId;
+use serde::Deserialize;
 
 /// The incarnation of every converted member. An incarnation identifies one lifetime of a member's log; it is stored in
 /// the log and in the member's published attributes.

@@ -7,11 +7,11 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _};
 use std::path::{Path, PathBuf};
 
+use mettle_core::consensus::types::{HardState, Index, SnapshotMark, Stored};
+use mettle_core::identity::Identity;
 use serde::Deserialize;
 
 use super::entry::OldEntry;
-use crate::consensus::types::{HardState, Index, SnapshotMark, Stored};
-use crate::identity::Identity;
 
 /// The version number in a format 1 segment header.
 pub(super) const VERSION: u32 = 1;

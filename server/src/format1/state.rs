@@ -8,17 +8,17 @@ use std::io::ErrorKind;
 use std::ops::Bound;
 use std::path::Path;
 
+use mettle_core::command::KeyValue;
+use mettle_core::consensus::types::Membership;
+use mettle_core::identity::Identity;
+use mettle_core::mvcc::record::{self, Record};
+use mettle_core::mvcc::{AppliedMark, Cluster, Revision, StoreError, StorePosition, guarded};
 use redb::{Database, ReadableDatabase as _, ReadableTable as _, TableDefinition};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::entry::OldAttributes;
 use super::overlay::Overlay;
-use crate::command::KeyValue;
-use crate::consensus::types::Membership;
-use crate::identity::Identity;
-use crate::mvcc::record::{self, Record};
-use crate::mvcc::{AppliedMark, Cluster, Revision, StoreError, StorePosition, guarded};
 
 const FORMAT: u32 = 1;
 const RECORDS: TableDefinition<'static, (i64, u32), &'static [u8]> =

@@ -9,9 +9,10 @@ use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
+use mettle_core::node::storage::snapshot::STATE_FILE;
+use mettle_core::wal;
+
 use super::log::{refused_header, segment_path, segments};
-use crate::node::storage::snapshot::STATE_FILE;
-use crate::wal;
 
 /// The new state file, relative to the data directory.
 pub(super) const STAGED_STATE: &str = "state.converted";

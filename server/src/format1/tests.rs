@@ -5,19 +5,20 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use mettle_core::apply::apply_batch;
+use mettle_core::command::Body;
+use mettle_core::consensus::types::{HardState, SnapshotMark};
+use mettle_core::identity::Identity;
+use mettle_core::limits::StoreLimits;
+use mettle_core::mvcc::Store;
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::node::storage::snapshot::STATE_FILE;
+use mettle_core::platform::real;
+use mettle_core::wal::{self, Options, Recovered, Wal};
+
 use super::{convert, lock, log, stage, swap};
-use crate::apply::apply_batch;
-use crate::command::Body;
-use crate::consensus::types::{HardState, SnapshotMark};
+use crate::fixtures::{entry, put};
 use crate::flags::{self, Flags};
-use crate::identity::Identity;
-use crate::limits::StoreLimits;
-use crate::mvcc::Store;
-use crate::mvcc::tests::{entry, put};
-use crate::node::membership::members_file::MembersFile;
-use crate::node::storage::snapshot::STATE_FILE;
-use crate::platform::real;
-use crate::wal::{self, Options, Recovered, Wal};
 
 const CLUSTER: &str = "--initial-cluster=m1=http://127.0.0.1:25402,m2=http://127.0.0.1:25404,\
                        m3=http://127.0.0.1:25406";

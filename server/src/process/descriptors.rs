@@ -1,8 +1,7 @@
 //! The process's file descriptor limit.
 
+use mettle_core::limits::RESERVED_DESCRIPTORS;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
-use crate::limits::RESERVED_DESCRIPTORS;
 
 /// Raises the soft descriptor limit to the hard limit, as Go programs do, and returns how many descriptors client
 /// connections may use.

@@ -13,7 +13,7 @@ const END_ON_PANIC_WITHIN: Duration = Duration::from_secs(2);
 pub fn end_on_panic() {
     let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        if crate::mvcc::is_damage(panic) {
+        if mettle_core::mvcc::is_damage(panic) {
             tracing::error!("redb cannot read a page: {panic}");
             return;
         }

@@ -6,12 +6,12 @@
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use mettle_core::peer::{ByteBudget, BytePermit};
+use mettle_core::platform::{Clock, timeout};
 use tokio::sync::watch;
 use tonic::Status;
 
 use crate::api::Refusal;
-use crate::peer::{ByteBudget, BytePermit};
-use crate::platform::{Clock, timeout};
 
 /// A response of up to this size needs no reservation.
 const SMALL_BYTES: usize = 64 << 10;

@@ -8,17 +8,17 @@ use std::time::Duration;
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Parser};
 use mettle_client::{CacheOptions, Client, ClientBuilder, Login, Options, Tls};
+use mettle_core::config::resolve;
+use mettle_core::limits::{DRAIN_TIMEOUT, Limits};
+use mettle_core::platform::real::{self, ClientAuth, Credentials, Files, Security};
+use mettle_core::transport::{Settings, SlowClients};
 
 use super::config::{ProxyConfig, Setup};
 use super::state::State;
 use crate::api::STREAMS;
-use crate::config::resolve;
 use crate::flags::{LogFormat, LogLevel, time, tls_policy};
-use crate::limits::{DRAIN_TIMEOUT, Limits};
-use crate::platform::real::{self, ClientAuth, Credentials, Files, Security};
 use crate::process::signals::Stop;
 use crate::process::{descriptors, log, runtime};
-use crate::transport::{Settings, SlowClients};
 
 /// Timeout for a client's handshake, and for each part of a unary request.
 const SLOW_CLIENT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mettle_client::CacheOptions;
+use mettle_core::limits::Limits;
+use mettle_core::transport::Drain;
 use tonic::Status;
 
 use crate::api::{OVERHEAD_BYTES, is_endless};
-use crate::limits::Limits;
-use crate::transport::Drain;
 
 /// A proxy's settings.
 #[derive(Clone, Debug)]

@@ -10,6 +10,9 @@ use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt as _, BodyStream, Full, Limited, StreamBody};
 use mettle_api::etcdserverpb as pb;
+use mettle_core::command::AuthError;
+use mettle_core::platform::BoxFuture;
+use mettle_core::transport::{PREFIX_BYTES, never_sent};
 use tonic::body::Body;
 use tonic::{Code, Status};
 use tower_service::Service;
@@ -18,10 +21,7 @@ use super::caller::{Caller, StreamConnection};
 use super::inflow::reserving;
 use super::method::{self, AUTHENTICATE, Kind, RANGE, WATCH};
 use crate::api::{Refusal, STREAMS};
-use crate::command::AuthError;
 use crate::planted;
-use crate::platform::BoxFuture;
-use crate::transport::{PREFIX_BYTES, never_sent};
 
 /// Maximum attempts for a request that could not be sent, or a read whose response did not fit in memory.
 const ATTEMPTS_MAX: u32 = 4;

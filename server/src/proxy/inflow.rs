@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use futures_util::stream;
 use http_body_util::{BodyExt as _, StreamBody};
+use mettle_core::transport::PREFIX_BYTES;
 use tonic::body::Body;
 
 use super::caller::Caller;
-use crate::transport::PREFIX_BYTES;
 
 /// Pauses `body` at the start of each message that does not fit in the caller's memory.
 pub(super) fn reserving(body: Body, caller: Arc<Caller>) -> Body {

@@ -1,10 +1,10 @@
 //! What the proxy needs to know about each gRPC method in order to forward it.
 
 use mettle_api::etcdserverpb::{self as pb, request_op};
+use mettle_core::transport::PREFIX_BYTES;
 use prost::Message;
 
 use crate::api::STREAMS;
-use crate::transport::PREFIX_BYTES;
 
 pub(super) const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";

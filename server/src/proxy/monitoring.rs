@@ -12,11 +12,11 @@ use axum::routing::get;
 use axum::{Json, Router};
 use http::StatusCode;
 use mettle_client::{Error, KeyRange};
+use mettle_core::platform::timeout;
 use serde_json::{Value, json};
 
 use super::permission::is_denial;
 use super::state::State;
-use crate::platform::timeout;
 
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(2);
 

@@ -9,12 +9,12 @@ use std::time::Duration;
 use mettle_api::etcdserverpb::AuthStatusRequest;
 use mettle_api::etcdserverpb::auth_client::AuthClient;
 use mettle_client::{Consistency, KeyRange};
+use mettle_core::platform::timeout;
 use tonic::{Code, Status};
 
 use super::caller::Caller;
 use super::permission::{check, is_denial};
 use super::state::{Policy, State};
-use crate::platform::timeout;
 
 /// Interval between reads while no events arrive, so that idle watchers are cancelled too.
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);

@@ -12,6 +12,8 @@ use mettle_api::etcdserverpb::cluster_client::ClusterClient;
 use mettle_api::etcdserverpb::kv_server::KvServer;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_api::etcdserverpb::watch_server::WatchServer;
+use mettle_core::platform::BoxFuture;
+use mettle_core::transport::{Limit, LimitLayer, is_grpc};
 use tonic::body::Body;
 use tonic::server::{Grpc, UnaryService};
 use tonic::service::Routes;
@@ -29,8 +31,6 @@ use super::stall::guarded;
 use super::state::State;
 use super::watch::Watch;
 use crate::api::{Gzip, unserved};
-use crate::platform::BoxFuture;
-use crate::transport::{Limit, LimitLayer, is_grpc};
 
 type HttpRequest = http::Request<axum::body::Body>;
 

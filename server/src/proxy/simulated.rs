@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use mettle_client::Client;
+use mettle_core::platform::{Clock, Listener};
+use mettle_core::transport::Settings;
 
 use super::config::{ProxyConfig, Setup};
 use super::state::State;
-use crate::platform::{Clock, Listener};
-use crate::transport::Settings;
 
 /// Like [`super::run`], with the values of `--bound-answers-bytes` and `--max-recv-bytes`.
 pub async fn run(

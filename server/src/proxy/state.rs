@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use mettle_api::etcdserverpb::ResponseHeader;
 use mettle_client::{Cache, Client, KeyRange, Position};
+use mettle_core::platform::{Clock, timeout};
 use tokio::sync::{Mutex, Notify, Semaphore, watch};
 use tonic::Status;
 
@@ -14,7 +15,6 @@ use super::caller::StreamConnection;
 use super::config::Setup;
 use super::method::Kind;
 use super::namespace::Namespace;
-use crate::platform::{Clock, timeout};
 
 /// Maximum number of clients with a connection of their own to a member. They fit in the reserved file descriptors.
 const STREAM_CONNECTIONS_MAX: usize = 100;

@@ -5,12 +5,14 @@
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-use crate::consensus::types::SafetyViolation;
-use crate::node::membership::members_file::{self, MembersFile};
-use crate::node::storage::snapshot::{STATE_FILE, remove_if_there};
-use crate::node::{Fatal, Loss, membership::known_peers_file};
-use crate::platform::{Disk, Open};
-use crate::{planted, probe, wal};
+use mettle_core::consensus::types::SafetyViolation;
+use mettle_core::node::membership::members_file::{self, MembersFile};
+use mettle_core::node::storage::snapshot::{STATE_FILE, remove_if_there};
+use mettle_core::node::{Fatal, Loss, membership::known_peers_file};
+use mettle_core::platform::{Disk, Open};
+use mettle_core::wal;
+
+use crate::{planted, probe};
 
 /// Directory with one numbered subdirectory for each time that data was set aside.
 const SET_ASIDE: &str = "set-aside";
@@ -275,8 +277,9 @@ pub(super) async fn write_markers(end: End, declared: usize, disk: &Arc<dyn Disk
 #[cfg(not(madsim))]
 #[cfg(test)]
 mod tests {
+    use mettle_core::platform::real::{Security, Syncs, secure_platform};
+
     use super::*;
-    use crate::platform::real::{Security, Syncs, secure_platform};
 
     #[tokio::test]
     async fn an_old_copy_gets_the_same_marker_however_it_is_detected() {

@@ -7,12 +7,13 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::command::MemberRecord;
-use crate::consensus::types::{NodeId, Term};
-use crate::identity::BootId;
-use crate::node::membership::bootstrap::{Verdict, judge};
-use crate::node::wait_reasons::Wait;
-use crate::peer::{Condition, History, PeerStatus, Position, Report};
+use mettle_core::command::MemberRecord;
+use mettle_core::consensus::types::{NodeId, Term};
+use mettle_core::identity::BootId;
+use mettle_core::node::membership::bootstrap::{Verdict, judge};
+use mettle_core::node::wait_reasons::Wait;
+use mettle_core::peer::{Condition, History, PeerStatus, Position, Report};
+
 use crate::planted;
 
 /// The condition of the data directory.
@@ -216,7 +217,7 @@ fn is_foreign(local: &Local, (standing, report): &Response) -> bool {
     }
 }
 
-/// Decides whether a member with an empty WAL may start, by the [`bootstrap`](crate::node::membership::bootstrap) rule.
+/// Decides whether a member with an empty WAL may start, by the [`bootstrap`](mettle_core::node::membership::bootstrap) rule.
 /// Responses from learners and from members under repair do not count.
 ///
 /// An added member also starts if it forms a quorum with the voters that await it. An earlier incarnation would have

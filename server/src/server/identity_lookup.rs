@@ -10,22 +10,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use futures_util::future::join_all;
+use mettle_core::command::{Command, MemberChange, MemberChangeKind, MemberRecord, ProposalId};
+use mettle_core::config::{self, Config};
+use mettle_core::consensus::types::{Entry, Membership, NodeId, Payload};
+use mettle_core::identity::Identity;
+use mettle_core::internal::ClusterInternals as _;
+use mettle_core::mvcc::{Members, Store};
+use mettle_core::node::Fatal;
+use mettle_core::node::membership::initial_members::{founders, membership, others};
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::peer::{self, BootState, Caller, Condition, PeerHello, Roster, reach};
+use mettle_core::platform::{Disk, Platform};
+use mettle_core::wal;
+use mettle_core::wal::WalError;
 
 use self::from_peers::ask;
 use super::decision::Response;
 use super::listeners::PeerPort;
-use crate::command::{Command, MemberChange, MemberChangeKind, MemberRecord, ProposalId};
-use crate::config::{self, Config};
-use crate::consensus::types::{Entry, Membership, NodeId, Payload};
-use crate::identity::Identity;
-use crate::mvcc::{Members, Store};
-use crate::node::Fatal;
-use crate::node::membership::initial_members::{founders, membership, others};
-use crate::node::membership::members_file::MembersFile;
-use crate::peer::{self, BootState, Caller, Condition, PeerHello, Roster, reach};
-use crate::platform::{Disk, Platform};
-use crate::wal::WalError;
-use crate::{planted, wal};
+use crate::planted;
 
 /// This member's identity, and the cluster's members as far as they are known at startup.
 #[derive(Clone, Debug)]

@@ -2,16 +2,18 @@
 //!
 //! A member's published attributes show its kind: an arbiter has no client URLs.
 
+use mettle_core::command::{Attributes, Body, Command};
+use mettle_core::config::Config;
+use mettle_core::consensus::types::{Entry, NodeId, Payload};
+use mettle_core::internal::StoreInternals as _;
+use mettle_core::limits::StoreLimits;
+use mettle_core::mvcc::{Store, StoreError};
+use mettle_core::node::{Fatal, storage::snapshot};
+use mettle_core::platform::{Platform, blocking};
+use mettle_core::wal;
+
 use super::data_dir::DataDir;
 use super::storage::open_log;
-use crate::command::{Attributes, Body, Command};
-use crate::config::Config;
-use crate::consensus::types::{Entry, NodeId, Payload};
-use crate::limits::StoreLimits;
-use crate::mvcc::{Store, StoreError};
-use crate::node::{Fatal, storage::snapshot};
-use crate::platform::{Platform, blocking};
-use crate::wal;
 
 /// Fails if `store` is an arbiter's, but its member last published itself as a data member, in `log` or in the store.
 pub(super) fn check(store: &Store, log: &[Entry]) -> Result<(), StoreError> {

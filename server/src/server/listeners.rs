@@ -4,17 +4,16 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mettle_api::peer::peer_server::PeerServer;
-use mettle_api::peer::reporter_server::ReporterServer;
+use mettle_core::config::Config;
+use mettle_core::listener::{peer_routes, serve};
+use mettle_core::node::{BudgetedInbox, Fatal, Tasks};
+use mettle_core::peer::PeerListener;
+use mettle_core::platform::{Listener, Platform};
+use mettle_core::transport::{Settings, SlowClients};
 use tonic::service::Routes;
 
 use super::ok;
 use crate::api::{self, MetricsService, Protocol};
-use crate::config::Config;
-use crate::node::{BudgetedInbox, Fatal, Tasks};
-use crate::peer::PeerListener;
-use crate::platform::{Listener, Platform};
-use crate::transport::{Settings, SlowClients, serve};
 
 /// A client listener, and its protocol if it serves only one of gRPC and HTTP.
 pub(super) type ClientListener = (Box<dyn Listener>, Option<Protocol>);
@@ -88,12 +87,8 @@ pub(super) fn serve_peers(
     platform: &Platform,
     tasks: &Tasks,
 ) {
-    let service = PeerServer::from_arc(port.clone()).max_decoding_message_size(usize::MAX);
     for listener in listeners {
-        let routes = Routes::new(service.clone())
-            .add_service(ReporterServer::from_arc(port.clone()))
-            .into_axum_router()
-            .fallback(api::unserved);
+        let routes = peer_routes(&port).into_axum_router().fallback(api::unserved);
         let routes = Routes::from(routes).prepare();
         let served = serve(listener, routes, platform.clock.clone(), Settings::peer());
         tasks.spawn_lasting("peer listener", ok(served));

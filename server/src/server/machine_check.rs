@@ -3,16 +3,16 @@
 //! The directory's own list cannot show the mistake if it predates the addition of the machine's member.
 
 use futures_util::future::join_all;
+use mettle_core::config::Config;
+use mettle_core::identity::Identity;
+use mettle_core::node::Fatal;
+use mettle_core::node::membership::initial_members::others;
+use mettle_core::peer::{self, BootState, Condition, PeerHello, Report};
+use mettle_core::platform::{Platform, timeout};
 
 use super::decision::{Local, PeerResponses, Stored};
 use super::identity_lookup::{has_urls, wrong_identity};
-use crate::config::Config;
-use crate::identity::Identity;
-use crate::node::Fatal;
-use crate::node::membership::initial_members::others;
-use crate::peer::{self, BootState, Condition, PeerHello, Report};
 use crate::planted;
-use crate::platform::{Platform, timeout};
 
 /// Like [`check`], for a member that would start without querying its peers. It queries them only if its own list
 /// shows it at other URLs than the configured ones, and starts if none responds.
@@ -90,9 +90,10 @@ fn is_skipped() -> bool {
 #[cfg(not(madsim))]
 #[cfg(test)]
 mod tests {
+    use mettle_core::command::MemberRecord;
+
     use super::*;
-    use crate::command::MemberRecord;
-    use crate::peer::history::tests::history;
+    use crate::fixtures::history;
     use crate::server::decision::Enrollment;
 
     #[test]

@@ -5,17 +5,18 @@
 
 use std::io;
 
+use mettle_core::apply::apply_batch;
+use mettle_core::command::Command;
+use mettle_core::config::Config;
+use mettle_core::consensus::types::{Entry, NodeId, Payload, Stored};
+use mettle_core::mvcc::{Store, StoreError};
+use mettle_core::node::Fatal;
+use mettle_core::platform::{Platform, blocking};
+use mettle_core::wal;
+
 use super::data_dir::{DataDir, Marker};
 use super::identity_lookup::Known;
 use super::storage::Opened;
-use crate::apply::apply_batch;
-use crate::command::Command;
-use crate::config::Config;
-use crate::consensus::types::{Entry, NodeId, Payload, Stored};
-use crate::mvcc::{Store, StoreError};
-use crate::node::Fatal;
-use crate::platform::{Platform, blocking};
-use crate::wal;
 
 /// The data of a stopped member.
 #[derive(Debug)]
@@ -88,16 +89,17 @@ pub(super) fn is_write(entry: &Entry) -> bool {
 #[cfg(not(madsim))]
 #[cfg(test)]
 mod tests {
+    use mettle_core::command::{Body, Header, ProposalId};
+    use mettle_core::consensus::types::{AppendBatch, AppendToken, HardState};
+    use mettle_core::identity::BootId;
+    use mettle_core::node::membership::initial_members::founders;
+    use mettle_core::node::membership::members_file::MembersFile;
+    use mettle_core::platform::real;
+
     use super::super::storage::open_log;
     use super::*;
-    use crate::command::{Body, Header, ProposalId};
-    use crate::consensus::types::{AppendBatch, AppendToken, HardState};
+    use crate::fixtures::put;
     use crate::flags;
-    use crate::identity::BootId;
-    use crate::mvcc::tests::put;
-    use crate::node::membership::initial_members::founders;
-    use crate::node::membership::members_file::MembersFile;
-    use crate::platform::real;
 
     fn config(flags: &[&str]) -> Config {
         let flags = flags.iter().map(|flag| (*flag).to_owned());

@@ -15,7 +15,7 @@
 //!
 //! Old data that the fetched snapshot may not include is set aside, not deleted.
 //!
-//! [`Rejoin`]: crate::command::Rejoin
+//! [`Rejoin`]: mettle_core::command::Rejoin
 
 mod local_store;
 mod sources;
@@ -25,8 +25,21 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use local_store::Progress;
-use sources::Discovery;
+use mettle_core::command::MemberRecord;
+use mettle_core::config::Config;
+use mettle_core::consensus::types::{HardState, NodeId};
+use mettle_core::identity::{BootId, Identity};
+use mettle_core::mvcc::{AppliedMark, Store};
+use mettle_core::node::integrity::markers_in;
+use mettle_core::node::integrity::repair_stats::RepairMethod;
+use mettle_core::node::membership::initial_members::others;
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::node::wait_reasons::{Reminder, Wait};
+use mettle_core::node::{Fatal, storage::snapshot};
+use mettle_core::peer::{
+    self, BootState, Condition, FirstIncarnations, History, PeerHello, Position, Report,
+};
+use mettle_core::platform::{Platform, blocking};
 use tokio::sync::mpsc;
 
 use super::data_dir::{DataDir, Marker};
@@ -34,23 +47,10 @@ use super::decision::{PeerResponses, is_running};
 use super::kind_check;
 use super::listeners::PeerPort;
 use super::storage::{begin_log, history, open_log};
-use crate::command::MemberRecord;
-use crate::config::Config;
-use crate::consensus::types::{HardState, NodeId};
-use crate::identity::{BootId, Identity};
-use crate::mvcc::{AppliedMark, Store};
-use crate::node::integrity::markers_in;
-use crate::node::integrity::repair_stats::RepairMethod;
-use crate::node::membership::initial_members::others;
-use crate::node::membership::members_file::MembersFile;
-use crate::node::wait_reasons::{Reminder, Wait};
-use crate::node::{Fatal, storage::snapshot};
-use crate::peer::{
-    self, BootState, Condition, FirstIncarnations, History, PeerHello, Position, Report,
-};
-use crate::platform::{Platform, blocking};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
+use local_store::Progress;
+use sources::Discovery;
 
 /// Delay between two requests to the peers.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -331,11 +331,11 @@ impl<'a> Repair<'a> {
 mod tests {
     use std::fs;
 
+    use mettle_core::platform::real::{Security, Syncs, secure_platform};
+
     use super::*;
+    use crate::fixtures::{IDENTITY, history as history_with};
     use crate::flags;
-    use crate::mvcc::tests::IDENTITY;
-    use crate::peer::history::tests::history as history_with;
-    use crate::platform::real::{Security, Syncs, secure_platform};
 
     #[tokio::test]
     async fn replacing_the_log_sets_aside_data_that_the_snapshot_may_lack() {

@@ -1,24 +1,25 @@
 //! Creates a member in an empty data directory from an imported store, as if the cluster had applied one entry.
 
 use bytes::Bytes;
+use mettle_core::apply::apply_batch;
+use mettle_core::auth::Caller;
+use mettle_core::command::{Body, Command, MemberRecord, ProposalId};
+use mettle_core::config::Config;
+use mettle_core::consensus::OriginSource;
+use mettle_core::consensus::types::{AppendBatch, AppendToken, Entry, HardState, Payload};
+use mettle_core::identity::{BootId, Identity};
+use mettle_core::internal::{MemberKindInternals as _, StoreInternals as _};
+use mettle_core::limits::StoreLimits;
+use mettle_core::mvcc::{AppliedMark, Store, StoreError};
+use mettle_core::node::Fatal;
+use mettle_core::node::membership::initial_members::founders;
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::node::storage::snapshot::{self, STATE_FILE, STATE_FILE_NEW};
+use mettle_core::platform::{Open, Platform, blocking};
+use mettle_core::wal;
 use tokio::sync::mpsc;
 
 use super::storage::{begin_log, open_log};
-use crate::apply::apply_batch;
-use crate::auth::Caller;
-use crate::command::{Body, Command, MemberRecord, ProposalId};
-use crate::config::Config;
-use crate::consensus::OriginSource;
-use crate::consensus::types::{AppendBatch, AppendToken, Entry, HardState, Payload};
-use crate::identity::{BootId, Identity};
-use crate::limits::StoreLimits;
-use crate::mvcc::{AppliedMark, Store, StoreError};
-use crate::node::Fatal;
-use crate::node::membership::initial_members::founders;
-use crate::node::membership::members_file::MembersFile;
-use crate::node::storage::snapshot::{self, STATE_FILE, STATE_FILE_NEW};
-use crate::platform::{Open, Platform, blocking};
-use crate::wal;
 
 /// The identity and cluster metadata of a restored member.
 #[derive(Debug)]
@@ -34,7 +35,7 @@ pub struct Origin {
 }
 
 /// Writes the store and the WAL of the member that `config` describes. `chunks` come from a
-/// [`Build`](crate::mvcc::Build).
+/// [`Build`](mettle_core::mvcc::Build).
 ///
 /// # Errors
 /// When the directory already contains a member, the chunks end early, or the disk fails.

@@ -5,19 +5,23 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use mettle_core::command::{Lineage, MemberRecord};
+use mettle_core::config::Config;
+use mettle_core::consensus::types::NodeId;
+use mettle_core::identity::Identity;
+use mettle_core::internal::{
+    ConfigInternals as _, HandleInternals as _, HistoryInternals as _, MembersInternals as _,
+};
+use mettle_core::mvcc::Members;
+use mettle_core::node::membership::initial_members::others;
+use mettle_core::node::wait_reasons::Wait;
+use mettle_core::node::{Fatal, Handle};
+use mettle_core::peer::{self, Caller, Callers, Condition, PeerHello, Roster, reach};
+use mettle_core::platform::Platform;
+
 use super::data_dir::{DataDir, Marker};
 use super::decision::{Decision, Local, RivalState, Stored};
 use super::identity_lookup::has_urls;
-use crate::command::{Lineage, MemberRecord};
-use crate::config::Config;
-use crate::consensus::types::NodeId;
-use crate::identity::Identity;
-use crate::mvcc::Members;
-use crate::node::membership::initial_members::others;
-use crate::node::wait_reasons::Wait;
-use crate::node::{Fatal, Handle};
-use crate::peer::{self, Caller, Callers, Condition, PeerHello, Roster, reach};
-use crate::platform::Platform;
 use crate::{planted, probe};
 
 /// etcd's default for `--initial-cluster-token`.

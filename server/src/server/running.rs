@@ -4,6 +4,36 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, RwLock};
 
+use mettle_core::auth::{AuthConfig, Authenticator};
+use mettle_core::command::MemberRecord;
+use mettle_core::config::Config;
+use mettle_core::consensus::types::NodeId;
+use mettle_core::identity::Identity;
+use mettle_core::internal::{
+    EventLoopInternals as _, HandleInternals as _, PeersInternals as _, StoreInternals as _,
+    WalInternals as _,
+};
+use mettle_core::limits::{DRAIN_TIMEOUT, LEASES_ASKED_MAX};
+use mettle_core::listener::serve_with_drain;
+use mettle_core::meters::Meters;
+use mettle_core::mvcc::Members;
+use mettle_core::node::event::Event;
+use mettle_core::node::event_loop::EventLoop;
+use mettle_core::node::flow::range_pacing::RangePacer;
+use mettle_core::node::handle::Shared;
+use mettle_core::node::integrity::scrub;
+use mettle_core::node::lease::lessor;
+use mettle_core::node::membership::bootstrap;
+use mettle_core::node::metrics::Metrics;
+use mettle_core::node::storage::ballast::Ballast;
+use mettle_core::node::storage::{applier, auto_compaction, wal_writer};
+use mettle_core::node::{CorruptionReports, Fatal, Handle, NodeStatus, Tasks, watch_sync};
+use mettle_core::peer::{
+    ByteBudget, Callers, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Peers, Traffic,
+};
+use mettle_core::platform::{BoxFuture, Platform, timeout};
+use mettle_core::transport::{Drain, Settings};
+use mettle_core::watch::Hub;
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::data_dir::{DataDir, Marker};
@@ -11,31 +41,6 @@ use super::listeners::{ClientListener, client_settings};
 use super::storage::Storage;
 use super::{ReadyNotifier, ok, rival_cluster};
 use crate::api::{HttpAccess, HttpConfig, MetricsService, ProtocolFilter, is_endless};
-use crate::auth::{AuthConfig, Authenticator};
-use crate::command::MemberRecord;
-use crate::config::Config;
-use crate::consensus::types::NodeId;
-use crate::identity::Identity;
-use crate::limits::{DRAIN_TIMEOUT, LEASES_ASKED_MAX};
-use crate::meters::Meters;
-use crate::mvcc::Members;
-use crate::node::event::Event;
-use crate::node::event_loop::EventLoop;
-use crate::node::flow::range_pacing::RangePacer;
-use crate::node::handle::Shared;
-use crate::node::integrity::scrub;
-use crate::node::lease::lessor;
-use crate::node::membership::bootstrap;
-use crate::node::metrics::Metrics;
-use crate::node::storage::ballast::Ballast;
-use crate::node::storage::{applier, auto_compaction, wal_writer};
-use crate::node::{CorruptionReports, Fatal, Handle, NodeStatus, Tasks, watch_sync};
-use crate::peer::{
-    ByteBudget, Callers, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Peers, Traffic,
-};
-use crate::platform::{BoxFuture, Platform, timeout};
-use crate::transport::{Drain, Settings, serve_with_drain};
-use crate::watch::Hub;
 
 /// The dependencies from which a member's tasks are built.
 pub(super) struct Components {
@@ -81,14 +86,15 @@ impl Running {
         } = components;
         let Storage { mut wal, mut store, core, beginning, markers, policy_age } = storage;
         let meters = Meters::new(platform.clock.clone());
-        (wal.meters, store.meters) = (Some(meters.clone()), Some(meters.clone()));
+        wal.set_meters(meters.clone());
+        store.set_meters(meters.clone());
         let owner = tasks.clone();
         let spawn = move |work: BoxFuture<'static, ()>| owner.spawn("peer connection", ok(work));
         let own =
             LocalPeer { speaker: PeerHello { identity, beginning }, shown: register.own().clone() };
         let listed = components.members.iter().find(|it| it.id == identity.member_id);
         let settings = connection_settings(&config, &traffic, listed);
-        let peers = Peers::greeting(own, &platform, &others, settings, &inbox, Arc::new(spawn));
+        let peers = Peers::connect(own, &platform, &others, settings, &inbox, Arc::new(spawn));
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
         let (queues, space) = ((writer_jobs, inbox.clone()), ballast.clone());

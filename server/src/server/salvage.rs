@@ -9,21 +9,21 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use mettle_core::apply::apply_batch;
+use mettle_core::command::{Body, Command, CompareTarget, PutRequest, RequestOp, TxnRequest};
+use mettle_core::config::{self, Config};
+use mettle_core::consensus::types::{Entry, Index, Payload};
+use mettle_core::identity::Identity;
+use mettle_core::limits::StoreLimits;
+use mettle_core::mvcc::salvage::{self as state, Losses};
+use mettle_core::mvcc::{Revision, Store, StoreError};
+use mettle_core::node::Fatal;
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::node::storage::snapshot::STATE_FILE;
+use mettle_core::platform::{Open, Platform, StateFile, blocking};
+use mettle_core::wal::salvage::{Log, owner};
 
 use super::offline::is_write;
-use crate::apply::apply_batch;
-use crate::command::{Body, Command, CompareTarget, PutRequest, RequestOp, TxnRequest};
-use crate::config::{self, Config};
-use crate::consensus::types::{Entry, Index, Payload};
-use crate::identity::Identity;
-use crate::limits::StoreLimits;
-use crate::mvcc::salvage::{self as state, Losses};
-use crate::mvcc::{Revision, Store, StoreError};
-use crate::node::Fatal;
-use crate::node::membership::members_file::MembersFile;
-use crate::node::storage::snapshot::STATE_FILE;
-use crate::platform::{Open, Platform, StateFile, blocking};
-use crate::wal::salvage::{Log, owner};
 
 /// The data recovered by [`salvage`].
 #[derive(Debug)]
@@ -241,9 +241,12 @@ fn reads_value(txn: &TxnRequest, key: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use mettle_core::command::{
+        Compare, CompareResult, DeleteRangeRequest, KeyRange, RangeRequest,
+    };
+
     use super::*;
-    use crate::command::{Compare, CompareResult, DeleteRangeRequest, KeyRange, RangeRequest};
-    use crate::mvcc::tests::put;
+    use crate::fixtures::put;
 
     #[test]
     fn a_transaction_depends_on_a_value_that_it_compares_or_keeps() {

@@ -4,6 +4,17 @@ mod peers;
 
 use std::time::Duration;
 
+use mettle_core::command::MemberRecord;
+use mettle_core::config::Config;
+use mettle_core::identity::Identity;
+use mettle_core::internal::RepairsInternals as _;
+use mettle_core::mvcc::StoreError;
+use mettle_core::node::integrity::repair_stats::{RepairMethod, Repairs};
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::node::wait_reasons::Reminder;
+use mettle_core::node::{Fatal, Loss};
+use mettle_core::platform::{Platform, blocking};
+
 use super::data_dir::{DataDir, Marker};
 use super::decision::{Decision, Enrollment, Local, PeerResponses, Stored, decide};
 use super::identity_lookup::Known;
@@ -12,15 +23,6 @@ use super::repair::{Rejoining, Repair};
 use super::rival_cluster::{Rival, RivalGrace, url_successor};
 use super::storage::{Opened, open_log};
 use super::{kind_check, machine_check};
-use crate::command::MemberRecord;
-use crate::config::Config;
-use crate::identity::Identity;
-use crate::mvcc::StoreError;
-use crate::node::integrity::repair_stats::{RepairMethod, Repairs};
-use crate::node::membership::members_file::MembersFile;
-use crate::node::wait_reasons::Reminder;
-use crate::node::{Fatal, Loss};
-use crate::platform::{Platform, blocking};
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
 

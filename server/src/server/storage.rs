@@ -4,29 +4,34 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join;
-
-use super::identity_lookup::{Known, changes_in};
-use super::kind_check;
-use crate::command::{Body, Command, Header, Lineage, MemberChangeKind, MemberRecord, ProposalId};
-use crate::config::Config;
-use crate::consensus::types::{
+use mettle_core::command::{
+    Body, Command, Header, Lineage, MemberChangeKind, MemberRecord, ProposalId,
+};
+use mettle_core::config::Config;
+use mettle_core::consensus::types::{
     AppendBatch, AppendToken, Entry, HardState, MemberKind, Membership, NodeId, Payload,
     SnapshotMark, Stored,
 };
-use crate::consensus::{self, Core};
-use crate::identity::{BootId, Identity};
-use crate::mvcc::{Cluster, Store};
-use crate::node::handle::PolicyAge;
-use crate::node::integrity::markers_in;
-use crate::node::{Fatal, storage::sim_report, storage::snapshot};
-use crate::peer::{
+use mettle_core::consensus::{self, Core};
+use mettle_core::identity::{BootId, Identity};
+use mettle_core::internal::{
+    AdvertisedStateInternals as _, CommandInternals as _, LineageInternals as _,
+};
+use mettle_core::mvcc::{Cluster, Store};
+use mettle_core::node::handle::PolicyAge;
+use mettle_core::node::integrity::markers_in;
+use mettle_core::node::{Fatal, storage::sim_report, storage::snapshot};
+use mettle_core::peer::{
     AdvertisedState, BootState, FirstIncarnations, History, KnownPeers, PeerRegistry, Position,
     Report,
 };
+use mettle_core::platform::Platform;
+use mettle_core::wal::{self, Recovered, Wal};
+
+use super::identity_lookup::{Known, changes_in};
+use super::kind_check;
 use crate::planted;
-use crate::platform::Platform;
 use crate::probe::{self, Fact};
-use crate::wal::{self, Recovered, Wal};
 
 /// The WAL and the store as the previous process left them.
 pub(super) struct Opened {
@@ -173,7 +178,7 @@ impl Opened {
     pub(super) fn has_data(&self) -> bool {
         let is_write = |command: &Bytes| {
             Command::decode(command).is_ok_and(|it| {
-                it.body.is_write() || matches!(it.body, crate::command::Body::Auth(_))
+                it.body.is_write() || matches!(it.body, mettle_core::command::Body::Auth(_))
             })
         };
         self.store.has_data() || self.stored.entries.iter().filter_map(command_of).any(is_write)

@@ -7,17 +7,18 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::Arc;
 
+use mettle_core::mvcc::StoreError;
+use mettle_core::node::Fatal;
+use mettle_core::node::storage::snapshot::STATE_FILE;
+use mettle_core::platform::{Platform, real};
+use mettle_core::wal;
 use tokio::runtime::Runtime;
 
 use super::runtime;
 use crate::etcd_file::Writer;
 use crate::flags::Flags;
-use crate::mvcc::StoreError;
-use crate::node::Fatal;
-use crate::node::storage::snapshot::STATE_FILE;
-use crate::platform::{Platform, real};
 use crate::server::{self, Salvaged, Stopped};
-use crate::{format1, wal, wal_dir};
+use crate::{format1, wal_dir};
 
 pub(super) const NO_KEYS: &str = "an arbiter stores no keys: save a snapshot of a data member";
 
@@ -165,12 +166,12 @@ fn write(mut writer: Writer, path: &str) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
+    use mettle_core::limits::StoreLimits;
+    use mettle_core::mvcc::{Revision, Store};
+    use mettle_core::platform::real;
 
     use super::*;
-    use crate::limits::StoreLimits;
-    use crate::mvcc::tests::IDENTITY;
-    use crate::mvcc::tests::disk::Disk;
-    use crate::mvcc::{Revision, Store};
+    use crate::fixtures::IDENTITY;
 
     #[test]
     fn only_the_owner_of_the_state_file_may_save() {
@@ -188,8 +189,14 @@ mod tests {
     /// Returns the report on `warnings` warnings and the damaged `keys`, of which the last `lost` have no current value.
     fn report(warnings: usize, keys: &[String], lost: usize) -> String {
         let keys = || keys.iter().cloned().map(Bytes::from);
+        let name =
+            format!("mettle-report-{}-{:?}", std::process::id(), std::thread::current().id());
+        let dir = std::env::temp_dir().join(name);
+        fs::create_dir_all(&dir).unwrap();
+        let file = real::platform(&dir).unwrap().disk.state_file(STATE_FILE).unwrap();
+        fs::remove_dir_all(&dir).unwrap();
         losses(&Salvaged {
-            store: Store::open(Disk::default().file(), IDENTITY, StoreLimits::default()).unwrap(),
+            store: Store::open(file, IDENTITY, StoreLimits::default()).unwrap(),
             damaged: keys().map(|key| (key, Revision { main: 7, sub: 0 })).collect(),
             lost_keys: keys().rev().take(lost).collect(),
             writes_left: 0,

@@ -24,7 +24,7 @@ pub mod client {
 
 /// The hash that identifies a file or a build.
 pub mod digest {
-    pub use mettle_observe::digest::hash;
+    pub use mettle_observe::bulk::hash;
 }
 
 /// Tracks whether each planned fault fired and had an observable effect, and which availability checks it waives.

@@ -10,8 +10,8 @@
 //! rebuild it.
 #![doc(hidden)]
 
+pub mod bulk;
 pub mod check;
-pub mod digest;
 #[cfg(test)]
 mod fixture;
 pub mod model;
@@ -22,6 +22,8 @@ pub mod observer;
 pub mod recovery;
 pub mod rules;
 pub mod sabotage;
+#[cfg(madsim)]
+pub mod server_log;
 pub mod status;
 pub mod violation;
 pub mod wait;

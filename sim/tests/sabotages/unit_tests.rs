@@ -9,18 +9,9 @@ use crate::simulated::{cargo, describe, output};
 pub(crate) fn notice(tests: &str, sabotage: &str) -> Result<(), Failed> {
     let mut run = cargo("test", "sim-test");
     // The same selection as in `cargo ci all unit-sim`, so that both share one build.
-    run.args(["--lib", "-p", "mettle-world", "-p", "mettle-plans"]);
-    run.args([
-        "-p",
-        "mettle-observe",
-        "-p",
-        "mettle-cluster",
-        "-p",
-        "mettle-harness",
-        "-p",
-        "mettle-sim",
-    ]);
-    let output = output(run.args(["-p", "mettle-server", tests]).env(VARIABLE, sabotage))?;
+    let packages = ["world", "plans", "observe", "cluster", "harness", "sim", "core", "server"];
+    run.arg("--lib").args(packages.map(|it| format!("--package=mettle-{it}")));
+    let output = output(run.arg(tests).env(VARIABLE, sabotage))?;
     if String::from_utf8_lossy(&output.stdout).contains("test result: FAILED") {
         return Ok(());
     }

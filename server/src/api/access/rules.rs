@@ -9,13 +9,13 @@ use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_api::etcdserverpb::{self as pb, request_op};
 use mettle_api::v3electionpb::{ProclaimRequest, ResignRequest};
+use mettle_core::auth::Access;
+use mettle_core::command::{AuthError, KeyRange};
+use mettle_core::node::Handle;
 
 use crate::api::Refusal;
 use crate::api::concurrency::queue_range;
 use crate::api::response::read;
-use crate::auth::Access;
-use crate::command::{AuthError, KeyRange};
-use crate::node::Handle;
 use crate::planted;
 
 /// What a caller needs in order to be authorized.

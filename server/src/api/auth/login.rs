@@ -1,9 +1,10 @@
 //! The `Authenticate` RPC: verifies a password locally, without going through Raft, and issues a token.
 
+use mettle_core::auth::{Caller, SimpleToken, TokenKind};
+use mettle_core::command::{Applied, AuthError, Body, Login, PasswordHash, Rejected};
+use mettle_core::node::Handle;
+
 use crate::api::Refusal;
-use crate::auth::{Caller, SimpleToken, TokenKind};
-use crate::command::{Applied, AuthError, Body, Login, PasswordHash, Rejected};
-use crate::node::Handle;
 
 /// Maximum number of attempts, if the policy keeps changing during the login.
 const ATTEMPTS_MAX: usize = 16;

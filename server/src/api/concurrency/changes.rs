@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use mettle_core::command::KeyRange;
+use mettle_core::node::Handle;
+use mettle_core::watch::{SharedEvent, StreamId, WatchBody, WatchRequest};
 use tokio::sync::Notify;
 
 use super::QueueView;
 use crate::api::Refusal;
-use crate::command::KeyRange;
-use crate::node::Handle;
-use crate::watch::{SharedEvent, StreamId, WatchBody, WatchRequest};
 
 /// A watch stream registered with the member's watch hub. It is closed when dropped.
 pub(super) struct Changes {

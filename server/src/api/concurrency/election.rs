@@ -6,6 +6,10 @@ use std::pin::Pin;
 use futures_util::{Stream, stream};
 use mettle_api::Call;
 use mettle_api::v3electionpb::{self as pb, election_server};
+use mettle_core::command::{CompareTarget, KeyRange, KeyValue, RequestOp, TxnResponse};
+use mettle_core::mvcc::EventKind;
+use mettle_core::node::Handle;
+use mettle_core::watch::SharedEvent;
 use tonic::{Request, Response, Status};
 
 use super::changes::Changes;
@@ -14,10 +18,6 @@ use super::{Concurrency, Failure, QueueView, queue_range};
 use crate::api::access::{Credentials, authorize, open};
 use crate::api::response::{header, read};
 use crate::api::{Refusal, require_leader};
-use crate::command::{CompareTarget, KeyRange, KeyValue, RequestOp, TxnResponse};
-use crate::mvcc::EventKind;
-use crate::node::Handle;
-use crate::watch::SharedEvent;
 
 impl Concurrency {
     /// Runs the operation that `op` builds, if the leader key still exists with the given create revision.

@@ -2,6 +2,7 @@
 
 use mettle_api::Call;
 use mettle_api::v3lockpb::{self as pb, lock_server};
+use mettle_core::command::DeleteRangeRequest;
 use tonic::{Request, Response, Status};
 
 use super::queue::{Contender, single};
@@ -9,7 +10,6 @@ use super::{Concurrency, Failure};
 use crate::api::Refusal;
 use crate::api::access::{Credentials, authorize, open};
 use crate::api::response::header;
-use crate::command::DeleteRangeRequest;
 
 impl Concurrency {
     /// Deletes the key, whichever client holds it, and returns the revision.

@@ -2,6 +2,11 @@
 
 use bytes::Bytes;
 use mettle_api::Call;
+use mettle_core::command::{
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyRange, KeyValue, PutRequest,
+    RangeRequest, RequestOp, ResponseOp, SortOrder, SortTarget, TxnRequest, TxnResponse,
+};
+use mettle_core::node::{Handle, NodeError};
 use tokio::sync::oneshot;
 
 use super::changes::Changes;
@@ -9,11 +14,6 @@ use super::{Concurrency, Failure, QueueView, queue_range};
 use crate::api::access::{Credentials, authorize};
 use crate::api::response::read;
 use crate::api::{Refusal, lease};
-use crate::command::{
-    Compare, CompareResult, CompareTarget, DeleteRangeRequest, KeyRange, KeyValue, PutRequest,
-    RangeRequest, RequestOp, ResponseOp, SortOrder, SortTarget, TxnRequest, TxnResponse,
-};
-use crate::node::{Handle, NodeError};
 use crate::planted;
 
 /// TTL, in seconds, of the lease that is granted when a request specifies none.

@@ -4,8 +4,8 @@ use std::future::ready;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use crate::limits::JSON_INLINE_BYTES_MAX;
-use crate::platform::{BoxFuture, Disk, reading};
+use mettle_core::limits::JSON_INLINE_BYTES_MAX;
+use mettle_core::platform::{BoxFuture, Disk, reading};
 
 /// Converts the messages of one body, one at a time.
 pub(super) struct Converter<T> {
@@ -25,7 +25,7 @@ impl<T: Send + 'static> Converter<T> {
     pub(super) fn start(&mut self, bytes: usize, convert: impl FnOnce() -> T + Send + 'static) {
         self.inline_bytes += bytes;
         let is_inline = self.inline_bytes <= crate::threshold!(JSON_INLINE_BYTES_MAX, 64);
-        crate::probe::at_limit!("JSON_INLINE_BYTES_MAX", !is_inline);
+        mettle_core::at_limit!("JSON_INLINE_BYTES_MAX", !is_inline);
         if is_inline {
             self.running = Some(Box::pin(ready(convert())));
         } else {
@@ -55,8 +55,9 @@ mod tests {
     use std::future::poll_fn;
     use std::thread;
 
+    use mettle_core::platform::real;
+
     use super::*;
-    use crate::platform::real;
 
     #[tokio::test]
     async fn a_large_message_or_many_small_ones_leave_the_runtime() {

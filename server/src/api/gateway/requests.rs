@@ -6,6 +6,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use http_body::Frame;
+use mettle_core::platform::Disk;
 use prost::Message as _;
 use prost_reflect::{
     DeserializeOptions, DynamicMessage, Kind, MessageDescriptor, MethodDescriptor,
@@ -18,7 +19,6 @@ use super::GatewayLimits;
 use super::converter::Converter;
 use super::scanner::Scanner;
 use crate::api::ProtocolError;
-use crate::platform::Disk;
 
 /// Maximum levels of a transaction. The JSON parser's own limit would admit one more if it is empty.
 const TXN_LEVELS_MAX: usize = 42;

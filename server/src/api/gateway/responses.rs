@@ -9,6 +9,7 @@ use futures_util::future::poll_fn;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use http_body::{Body as _, Frame};
+use mettle_core::platform::Disk;
 use prost_reflect::{DynamicMessage, MessageDescriptor, MethodDescriptor, SerializeOptions};
 use serde_json::json;
 use tonic::body::Body;
@@ -17,7 +18,6 @@ use tonic::{Code, Status};
 use super::converter::Converter;
 use crate::api::protocol_error::ProtocolError;
 use crate::api::response_budget::written;
-use crate::platform::Disk;
 
 /// Length of the gRPC message prefix: a compression flag and a 4-byte length.
 const HEAD: usize = 5;

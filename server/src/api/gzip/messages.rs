@@ -12,13 +12,13 @@ use flate2::write::GzEncoder;
 use futures_util::stream;
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
+use mettle_core::limits::GZIP_BYTES_MAX;
+use mettle_core::peer::{ByteBudget, BytePermit};
+use mettle_core::transport::PREFIX_BYTES;
 use tonic::Status;
 use tonic::body::Body;
 
 use crate::api::{ProtocolError, Refusal};
-use crate::limits::GZIP_BYTES_MAX;
-use crate::peer::{ByteBudget, BytePermit};
-use crate::transport::PREFIX_BYTES;
 
 /// Values of the compression flag, the first byte of a gRPC message.
 const PLAIN: u8 = 0;
@@ -82,7 +82,7 @@ impl Messages {
                 Direction::In { .. } => flag == COMPRESSED,
                 Direction::Out => length <= crate::threshold!(GZIP_BYTES_MAX, 128),
             };
-            crate::probe::at_limit!(
+            mettle_core::at_limit!(
                 "GZIP_BYTES_MAX",
                 !is_changed && matches!(self.direction, Direction::Out)
             );

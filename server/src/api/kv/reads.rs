@@ -6,18 +6,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http::Extensions;
+use mettle_core::command::{RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
+use mettle_core::internal::{HandleInternals as _, MetricsInternals as _};
+use mettle_core::node::Handle;
+use mettle_core::peer::BytePermit;
+use mettle_core::wire::IntoProto as _;
 use tonic::Status;
 
 use super::Kv;
-use crate::api::convert::IntoProto as _;
 use crate::api::encoded::Encoded;
 use crate::api::large_range::{self, StreamedRange};
 use crate::api::response::{header, read, trusted};
 use crate::api::response_budget::ResponsePermit;
 use crate::api::{Refusal, range_stream};
-use crate::command::{RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
-use crate::node::Handle;
-use crate::peer::BytePermit;
 
 /// A response larger than this many chunks is streamed as it is read, and reserves only this many chunks of memory.
 const LONG_PIECES: u64 = 4;
@@ -34,7 +35,7 @@ impl Kv {
     pub(super) fn admit_read(&self, request_bytes: usize) -> Result<BytePermit, Refusal> {
         let reads = &self.node.shared().reads;
         let permit = reads.take(CALL_BYTES + request_bytes);
-        crate::probe::at_limit!("bound-reads-bytes", permit.is_none());
+        mettle_core::at_limit!("bound-reads-bytes", permit.is_none());
         permit.ok_or(Refusal::TooManyRequests)
     }
 
@@ -109,7 +110,7 @@ impl Kv {
         let (clock, revision) = (&self.node.platform().clock, self.node.store().revision());
         let pace = &self.node.shared().pace;
         let wait = pace.lock().expect("lock poisoned").wait(took, revision, clock.now());
-        crate::probe::at_limit!("bound-pages-percent", !wait.is_zero());
+        mettle_core::at_limit!("bound-pages-percent", !wait.is_zero());
         if !wait.is_zero() {
             clock.sleep(wait).await;
         }

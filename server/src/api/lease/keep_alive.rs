@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use futures_util::future::{FutureExt as _, join_all};
 use futures_util::stream::{self, Stream, StreamExt as _};
+use mettle_core::limits::{PILE_MAX, PILED_MAX};
 use tokio::sync::Semaphore;
 
-use crate::limits::{PILE_MAX, PILED_MAX};
 use crate::planted;
 
 /// A limit on batched renewals across all streams, so that a few streams cannot fill the lessor's queue. The first
@@ -53,7 +53,7 @@ impl KeepAliveBatcher {
                     batch.push(next);
                     shares.push(share);
                 }
-                crate::probe::at_limit!("PILE_MAX", batch.len() == PILE_MAX);
+                mettle_core::at_limit!("PILE_MAX", batch.len() == PILE_MAX);
                 let all = join_all(batch.into_iter().map(&*answer));
                 *answered = all.await.into();
             }

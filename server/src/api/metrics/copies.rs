@@ -1,8 +1,10 @@
 //! Metrics about arbiters and copies of the keys, which have no etcd equivalent.
 
+use mettle_core::internal::HandleInternals as _;
+use mettle_core::node::Handle;
+use mettle_core::node::membership::copies::Shortage;
+
 use super::Page;
-use crate::node::Handle;
-use crate::node::membership::copies::Shortage;
 
 pub(super) fn write_metrics(page: &mut Page, node: &Handle) {
     let shortage = node.shortage();

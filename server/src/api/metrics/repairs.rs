@@ -1,8 +1,9 @@
 //! Corruption and repair metrics, which have no etcd equivalent.
 
+use mettle_core::node::integrity::repair_stats::{RepairMethod, RepairStats};
+use mettle_core::node::metrics::Metrics;
+
 use super::Page;
-use crate::node::integrity::repair_stats::{RepairMethod, RepairStats};
-use crate::node::metrics::Metrics;
 
 /// Writes the repair metrics. Every series exists from startup, so that alerts see the first repair as an increase.
 pub(super) fn write_metrics(page: &mut Page, metrics: &Metrics) {

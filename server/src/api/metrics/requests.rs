@@ -2,9 +2,10 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use mettle_core::histogram::Distribution;
+use mettle_core::meters::{ByOutcome, Readings};
+
 use super::Page;
-use crate::histogram::Distribution;
-use crate::meters::{ByOutcome, Readings};
 
 pub(super) fn write_metrics(page: &mut Page, readings: &Readings) {
     let name = "etcd_server_request_duration_seconds";

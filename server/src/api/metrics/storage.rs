@@ -2,8 +2,9 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 
+use mettle_core::meters::{PeerTransfers, Readings, Transfers};
+
 use super::Page;
-use crate::meters::{PeerTransfers, Readings, Transfers};
 
 pub(super) fn write_metrics(page: &mut Page, readings: &Readings) {
     // etcd declares these two totals as gauges.

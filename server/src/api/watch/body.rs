@@ -20,16 +20,16 @@ use futures_util::{Stream, StreamExt as _};
 use http::HeaderMap;
 use http_body::Frame;
 use mettle_api::etcdserverpb as pb;
+use mettle_core::meters::{Meters, WatchChunk};
+use mettle_core::platform::BoxFuture;
+use mettle_core::transport::PREFIX_BYTES;
+use mettle_core::watch::SharedEvent;
 use prost::Message as _;
 use tokio::sync::Semaphore;
 use tonic::Status;
 
 use super::event_cache::{Part, Ring};
 use crate::api::ProtocolError;
-use crate::meters::{Meters, WatchChunk};
-use crate::platform::BoxFuture;
-use crate::transport::PREFIX_BYTES;
-use crate::watch::SharedEvent;
 
 /// Target chunk size in bytes. A chunk ends with the event that reaches this size.
 ///

@@ -4,9 +4,8 @@ use std::sync::Mutex;
 
 use bytes::{Bytes, BytesMut};
 use mettle_api::mvccpb;
+use mettle_core::watch::SharedEvent;
 use prost::encoding::message;
-
-use crate::watch::SharedEvent;
 
 /// The field number of `events`, the last field of `WatchResponse`.
 const EVENTS: u32 = 11;

@@ -6,15 +6,15 @@ use bytes::Bytes;
 use futures_util::{FutureExt as _, stream};
 use http_body_util::BodyExt as _;
 use mettle_api::etcdserverpb as pb;
+use mettle_core::command::KeyValue;
+use mettle_core::mvcc::{Event, EventKind};
+use mettle_core::watch::{EventIds, SharedEvent};
 use prost::Message as _;
 use tonic::Status;
 use tonic::body::Body;
 
 use super::body::{ChunkedBody, PROVEN_BYTES, PendingResponse, TURNS, WriteState};
 use super::event_cache::{Part, Ring};
-use crate::command::KeyValue;
-use crate::mvcc::{Event, EventKind};
-use crate::watch::{EventIds, SharedEvent};
 
 fn event(kind: EventKind, revision: i64, value_bytes: usize) -> Event {
     let kv = |mod_revision: i64| KeyValue {

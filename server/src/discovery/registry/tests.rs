@@ -4,8 +4,9 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::{Instant, SystemTime};
 
+use mettle_core::platform::{Sleep, real};
+
 use super::*;
-use crate::platform::{Sleep, real};
 
 fn entry(id: u64, name: &str) -> Entry {
     Entry::own(id, name, &[format!("http://h{id}:1")])

@@ -3,19 +3,19 @@
 use std::fmt::Write as _;
 
 use clap::Parser as _;
-
-use super::size;
-use super::table::{BOUNDS, Bound};
-use crate::config::Config;
-use crate::consensus::INFLIGHT_BYTES_MAX;
-use crate::flags::Flags;
-use crate::limits::{
+use mettle_core::config::Config;
+use mettle_core::consensus::INFLIGHT_BYTES_MAX;
+use mettle_core::limits::{
     AUTH_NAME_BYTES_MAX, CHANGES_BYTES_MAX, CONTENDERS_MAX, DRAIN_TIMEOUT, FORGOTTEN_BYTES_MAX,
     GZIP_BYTES_MAX, INFLATED_BYTES_MAX, JSON_INLINE_BYTES_MAX, JSON_VALUES_MAX, LOG_BYTES_MAX,
     PASSWORDS_QUEUED_MAX, PILE_MAX, PILED_MAX, POLICY_BYTES_MAX, PROPOSALS_BYTES_MAX, RELAYED_MAX,
     SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX, TOKEN_BYTES_MAX, TOKENS_MAX,
 };
-use crate::transport::Settings;
+use mettle_core::transport::Settings;
+
+use super::size;
+use super::table::{BOUNDS, Bound};
+use crate::flags::Flags;
 
 const HEAD: &str = "# Limits
 
@@ -115,7 +115,7 @@ fn constants_of_access() -> impl Iterator<Item = Row> {
         ),
         (
             "evicted tokens in use on a member",
-            crate::limits::EVICTED_TOKENS_KEPT.to_string(),
+            mettle_core::limits::EVICTED_TOKENS_KEPT.to_string(),
             "the longest idle may become invalid",
         ),
         ("bytes of a JWT", size(TOKEN_BYTES_MAX), "`etcdserver: invalid auth token`"),

@@ -4,8 +4,8 @@
 
 use std::ops::RangeInclusive;
 
-use crate::consensus::INFLIGHT_BYTES_MAX;
-use crate::limits::Limits;
+use mettle_core::consensus::INFLIGHT_BYTES_MAX;
+use mettle_core::limits::Limits;
 
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;

@@ -1,9 +1,10 @@
 //! Tests of limit flags set on the command line, in the environment and in a configuration file.
 
+use mettle_core::limits::{Limits, StoreLimits};
+
 use super::PREFIX;
 use super::table::BOUNDS;
 use crate::flags::read;
-use crate::limits::{Limits, StoreLimits};
 
 /// Returns the limits that result from these arguments and variables, or the startup error.
 fn limits(args: &[&str], environment: &[(&str, &str)]) -> Result<Limits, String> {

@@ -1,8 +1,7 @@
 //! Parses the URL of a discovery service.
 
 use http::Uri;
-
-use crate::platform::real::Trust;
+use mettle_core::platform::real::Trust;
 
 /// One endpoint of a discovery service.
 #[derive(Clone, Debug, PartialEq, Eq)]

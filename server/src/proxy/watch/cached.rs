@@ -11,13 +11,13 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_client::{Batch, Consistency, Event};
+use mettle_core::platform::{Sleep, timeout};
 use prost::Message as _;
 use tokio::sync::watch;
 use tonic::Status;
 
 use super::session::{Cursors, Session, Watcher, range, response};
 use crate::planted;
-use crate::platform::{Sleep, timeout};
 use crate::proxy::caller::Caller;
 use crate::proxy::forward::Upstream;
 use crate::proxy::permission::check;

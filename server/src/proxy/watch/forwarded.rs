@@ -13,17 +13,17 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_client::WatchClient;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_client::Event;
+use mettle_core::command::AuthError;
+use mettle_core::platform::Sleep;
+use mettle_core::watch::NO_WATCHER;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::session::{Cursors, Session, Watcher, range, reason, response, unauthorized};
 use crate::api::Refusal;
-use crate::command::AuthError;
 use crate::planted;
-use crate::platform::Sleep;
 use crate::proxy::forward::Upstream;
-use crate::watch::NO_WATCHER;
 
 /// Interval between attempts to return to the cache.
 const TICK: Duration = Duration::from_secs(1);

@@ -8,13 +8,13 @@ use futures_util::future::join_all;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_client::{Consistency, KeyRange};
+use mettle_core::platform::timeout;
+use mettle_core::watch::NO_WATCHER;
 use tonic::{Code, Status, Streaming};
 
-use crate::platform::timeout;
 use crate::proxy::caller::Caller;
 use crate::proxy::permission::check;
 use crate::proxy::state::{Policy, State};
-use crate::watch::NO_WATCHER;
 
 /// Maximum concurrent permission checks of one stream.
 const CHECKS_MAX: usize = 32;

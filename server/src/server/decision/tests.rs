@@ -1,7 +1,7 @@
 //! Tests the rows of the startup decision table.
 
 use super::*;
-use crate::peer::history::tests::history;
+use crate::fixtures::history;
 
 const ROOT: (u64, u64, u64) = (1, 2, 11);
 

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use crate::identity::Identity;
-use crate::limits::StoreLimits;
-use crate::node::Fatal;
-use crate::node::storage::snapshot::{STATE_FILE, ensure_durable};
-use crate::platform::{Open, Platform, StateFile, blocking};
-use crate::{mvcc, planted, wal};
+use mettle_core::identity::Identity;
+use mettle_core::limits::StoreLimits;
+use mettle_core::node::Fatal;
+use mettle_core::node::storage::snapshot::{STATE_FILE, ensure_durable};
+use mettle_core::platform::{Open, Platform, StateFile, blocking};
+use mettle_core::{mvcc, wal};
+
+use crate::planted;
 
 /// Returns the identity in a later segment or in the state file. Returns `None` if there is no WAL, because a state
 /// file on its own may be a copy from another member.

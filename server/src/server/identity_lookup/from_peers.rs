@@ -3,15 +3,16 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use mettle_core::command::MemberRecord;
+use mettle_core::config::Config;
+use mettle_core::identity::Identity;
+use mettle_core::node::Fatal;
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::node::wait_reasons::{Reminder, Wait};
+use mettle_core::peer::{self, Roster, reach};
+use mettle_core::platform::Platform;
+
 use super::{Known, has_urls};
-use crate::command::MemberRecord;
-use crate::config::Config;
-use crate::identity::Identity;
-use crate::node::Fatal;
-use crate::node::membership::members_file::MembersFile;
-use crate::node::wait_reasons::{Reminder, Wait};
-use crate::peer::{self, Roster, reach};
-use crate::platform::Platform;
 use crate::server::listeners::PeerPort;
 use crate::{planted, probe};
 

@@ -3,13 +3,14 @@
 use std::io;
 use std::sync::{Arc, Mutex};
 
+use mettle_core::command::{Body, Header};
+use mettle_core::mvcc::Cluster;
+use mettle_core::peer::{PeerStatus, Report};
+use mettle_core::platform::{BoxFuture, Listener, Net, Stream, real};
+
 use super::*;
-use crate::command::{Body, Header};
+use crate::fixtures::history;
 use crate::flags;
-use crate::mvcc::Cluster;
-use crate::peer::history::tests::history;
-use crate::peer::{PeerStatus, Report};
-use crate::platform::{BoxFuture, Listener, Net, Stream, real};
 use crate::server::storage::{Opened, open_log};
 
 fn record(id: NodeId) -> MemberRecord {

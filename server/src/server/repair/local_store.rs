@@ -4,14 +4,17 @@
 
 use std::sync::Arc;
 
+use mettle_core::identity::BootId;
+use mettle_core::internal::StoreInternals as _;
+use mettle_core::mvcc::{Revision, Store, StoreError};
+use mettle_core::node::{Fatal, integrity::record_repair, storage::snapshot};
+use mettle_core::peer;
+use mettle_core::peer::RecordSource;
+use mettle_core::platform::{blocking, storing};
+
 use super::Repair;
-use crate::identity::BootId;
-use crate::mvcc::{Revision, Store, StoreError};
-use crate::node::{Fatal, integrity::record_repair, storage::snapshot};
-use crate::peer::RecordSource;
-use crate::platform::{blocking, storing};
+use crate::probe;
 use crate::server::data_dir::DataDir;
-use crate::{peer, probe};
 
 /// Bytes of records verified per step.
 const STEP_BYTES: usize = 4 << 20;

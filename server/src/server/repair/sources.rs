@@ -2,11 +2,13 @@
 
 use std::net::SocketAddr;
 
+use mettle_core::consensus::types::NodeId;
+use mettle_core::identity::{BootId, Identity};
+use mettle_core::internal::CallersInternals as _;
+use mettle_core::node::membership::initial_members::others;
+use mettle_core::peer::{self, Caller, History, reach};
+
 use super::Repair;
-use crate::consensus::types::NodeId;
-use crate::identity::{BootId, Identity};
-use crate::node::membership::initial_members::others;
-use crate::peer::{self, Caller, History, reach};
 use crate::{planted, probe};
 
 /// For how many election timeouts a member that knows no peer waits for one. A dial that hangs is retried after two.
@@ -99,7 +101,7 @@ impl Repair<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::history::tests::history;
+    use crate::fixtures::history;
 
     #[test]
     fn without_markers_a_discovered_peer_must_have_seen_the_last_boot() {

@@ -1,8 +1,9 @@
 //! Tests of when a forced member waits for its former peers.
 
+use mettle_core::platform::real::{Security, Syncs, secure_platform};
+
 use super::*;
 use crate::flags;
-use crate::platform::real::{Security, Syncs, secure_platform};
 
 fn member(id: NodeId) -> MemberRecord {
     let peer_addr = ([127, 0, 0, 1], 2380).into();

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use mettle_core::consensus::types::NodeId;
+use mettle_core::identity::BootId;
+use mettle_core::internal::CallersInternals as _;
+use mettle_core::node::membership::initial_members::others;
+use mettle_core::node::membership::known_peers_file;
+use mettle_core::peer::{self, BootState, Condition, PeerHello, Report};
 
 use super::{Found, Startup};
-use crate::consensus::types::NodeId;
-use crate::identity::BootId;
-use crate::node::membership::initial_members::others;
-use crate::node::membership::known_peers_file;
-use crate::peer::{self, BootState, Condition, PeerHello, Report};
 use crate::server::decision::{PeerResponses, Stored};
 use crate::server::identity_lookup::{self, has_moved};
 use crate::server::rival_cluster::{Rival, RivalSearch};

@@ -1,10 +1,11 @@
 //! Tests of how startup classifies a data directory.
 
+use mettle_core::consensus::types::HardState;
+use mettle_core::identity::BootId;
+use mettle_core::platform::real::{Security, Syncs, secure_platform};
+
 use super::*;
-use crate::consensus::types::HardState;
 use crate::flags;
-use crate::identity::BootId;
-use crate::platform::real::{Security, Syncs, secure_platform};
 use crate::server::decision::RivalState;
 use crate::server::storage::begin_log;
 

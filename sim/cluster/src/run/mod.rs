@@ -26,8 +26,6 @@ mod processes;
 mod replicas;
 mod rpc_listing;
 #[cfg(madsim)]
-mod server_log;
-#[cfg(madsim)]
 mod status_poller;
 #[cfg(madsim)]
 mod thread;

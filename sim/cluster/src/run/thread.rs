@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use madsim::runtime::{Handle, NodeHandle, Runtime};
 use mettle_observe::observer::Observer;
+use mettle_observe::server_log;
 use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
 use mettle_reports::timeline::Stop;
@@ -18,8 +19,7 @@ use mettle_world::trace::Trace;
 use rand::RngCore;
 
 use super::{
-    Options, Subject, collect, inspect, isolated_leader, replicas, rpc_listing, server_log,
-    status_poller,
+    Options, Subject, collect, inspect, isolated_leader, replicas, rpc_listing, status_poller,
 };
 use crate::client::recorder::Recorder;
 use crate::context::RunContext;

@@ -38,13 +38,7 @@ pub(crate) fn write(
         Some(context) => context.write(history, out).map(drop),
         None => history.write_to(out).map(drop),
     })?;
-    file("trace.ndjson", &|out| {
-        for line in &outcome.trace {
-            serde_json::to_writer(&mut *out, line)?;
-            out.write_all(b"\n")?;
-        }
-        Ok(())
-    })?;
+    file("trace.ndjson", &|out| mettle_observe::bulk::write_trace(&outcome.trace, out))?;
     file("verdict.json", &|out| out.write_all(verdict.print().as_bytes()))?;
     match target.manifest(ledger.model()) {
         Some(manifest) => {

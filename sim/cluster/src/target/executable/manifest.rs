@@ -60,7 +60,7 @@ pub fn changed_files(hashes: &BTreeMap<PathBuf, String>) -> impl Iterator<Item =
 /// Returns the XXH3-128 hash of a file, if it can be read.
 fn hash_file(path: &Path) -> Option<String> {
     let bytes = path.is_file().then(|| std::fs::read(path).ok())??;
-    Some(format!("{:032x}", XxHash3_128::oneshot(&bytes)))
+    Some(mettle_observe::bulk::xxh3(&bytes))
 }
 
 /// What a run has learned about its executables.

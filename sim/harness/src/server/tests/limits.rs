@@ -15,7 +15,7 @@ fn the_workloads_know_the_servers_constants() {
 
 #[test]
 fn every_limit_of_the_server_is_drawn_or_has_a_reason() {
-    let constants = include_str!("../../../../../server/src/limits.rs")
+    let constants = include_str!("../../../../../server/core/src/limits.rs")
         .lines()
         .filter(|it| it.starts_with("pub"));
     let constants = constants.filter_map(|line| line.split_once(" const ")?.1.split(':').next());

@@ -1,0 +1,102 @@
+//! The `Report` RPC, with which a starting member learns a peer's condition to decide how to proceed.
+
+use std::net::SocketAddr;
+
+use mettle_api::peer::{ReportResponse, StandingRequest, reporter_client::ReporterClient};
+use serde::{Deserialize, Serialize};
+use tonic::{Code, Request, Status};
+
+use super::checksum::{open, seal};
+use super::header::{PeerHello, header};
+use super::history::History;
+use super::outbound::channel;
+use super::rejection::is_removed;
+use super::status::{self, PeerStatus, REQUEST_TIMEOUT};
+use crate::command::MemberRecord;
+use crate::consensus::types::{NodeId, Term};
+use crate::identity::{BootId, Identity};
+use crate::platform::Platform;
+
+/// A member's operating state. Append new variants at the end: the order is part of the wire format.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Condition {
+    /// Participating in Raft, with a known leader.
+    Serving,
+    /// Participating in Raft, with no known leader.
+    #[default]
+    Leaderless,
+    /// Has no log and has not created one yet.
+    Empty,
+    /// Has a readable but stale log, which lacks votes or entries that the member acknowledged.
+    OldCopy,
+    /// Not participating for another reason, such as corruption.
+    Waiting,
+}
+
+/// A member's status report to its peers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Report {
+    /// The member's operating state.
+    pub condition: Condition,
+    /// Its current term.
+    pub term: Term,
+    /// A summary of its log.
+    pub history: History,
+    /// Its view of the cluster membership.
+    pub members: Vec<MemberRecord>,
+}
+
+/// Encodes a report. `known` is the incarnation that this member knows for the requester.
+pub(super) fn response(known: BootId, report: &Report, is_awaited: bool) -> ReportResponse {
+    // Earlier releases neither send nor read the last field.
+    let sealed = if is_awaited { seal(&(known, report, true)) } else { seal(&(known, report)) };
+    ReportResponse { report: sealed.into() }
+}
+
+/// A peer's response to a starting member.
+pub struct Reply {
+    pub status: PeerStatus,
+    pub report: Option<Report>,
+    /// The peer has run without a pause since it applied the requester's addition, and has never seen it start.
+    pub is_awaited: bool,
+}
+
+/// Like [`ask_standing`](super::ask_standing), but also fetches the peer's report. The report is `None` if the peer
+/// runs an earlier release or this member was removed.
+///
+/// # Errors
+/// Fails if the peer does not respond or a different member is at `addr`.
+pub async fn ask(
+    platform: &Platform,
+    own: PeerHello,
+    to: NodeId,
+    addr: SocketAddr,
+) -> Result<(PeerStatus, Option<Report>), Status> {
+    query(platform, own, to, addr).await.map(|reply| (reply.status, reply.report))
+}
+
+/// Sends the `Report` request, or `Standing` to a peer that does not implement it.
+pub async fn query(
+    platform: &Platform,
+    own: PeerHello,
+    to: NodeId,
+    addr: SocketAddr,
+) -> Result<Reply, Status> {
+    let bare = |status| Reply { status, report: None, is_awaited: false };
+    let mut request = Request::new(StandingRequest { head: Some(header(own, to)) });
+    request.set_timeout(REQUEST_TIMEOUT);
+    let response = match ReporterClient::new(channel(platform, addr)).report(request).await {
+        Err(status) if status.code() == Code::Unimplemented => {
+            return status::ask(platform, own, to, addr).await.map(bare);
+        }
+        Err(status) if is_removed(&status, Identity { member_id: to, ..own.identity }, own) => {
+            return Ok(bare(PeerStatus { is_removed: true, ..PeerStatus::default() }));
+        }
+        response => response?.into_inner(),
+    };
+    let (life, report): (BootId, Report) = open(&response.report)?;
+    let is_empty = report.history.last.index == 0;
+    let status = PeerStatus { is_removed: false, is_empty, life, takes_introductions: true };
+    let is_awaited = matches!(open::<(BootId, Report, bool)>(&response.report), Ok((_, _, true)));
+    Ok(Reply { status, report: Some(report), is_awaited })
+}

@@ -1,0 +1,44 @@
+//! Values that several unit tests start from.
+#![cfg_attr(madsim, allow(dead_code, reason = "the tests that open files need a real disk"))]
+
+use bytes::Bytes;
+use mettle_core::command::{Body, Command, Header, LeaderTerm, Lineage, ProposalId, PutRequest};
+use mettle_core::consensus::types::{Entry, Index, Payload, Term};
+use mettle_core::identity::Identity;
+use mettle_core::peer::{History, Position};
+
+pub(crate) const IDENTITY: Identity = Identity { cluster_id: 0xc1, member_id: 0xa };
+
+/// Returns a log entry that carries `body`.
+pub(crate) fn entry(index: u64, body: Body) -> Entry {
+    let id = ProposalId { member: IDENTITY.member_id, boot: 1, sequence: index };
+    let command = Command { header: Header::of(id), body };
+    Entry { term: 1, index, payload: Payload::Command(command.encode()) }
+}
+
+pub(crate) fn put(key: &str, value: &str) -> PutRequest {
+    PutRequest {
+        key: Bytes::copy_from_slice(key.as_bytes()),
+        value: Bytes::copy_from_slice(value.as_bytes()),
+        lease: 0,
+        prev_kv: false,
+        ignore_value: false,
+        ignore_lease: false,
+    }
+}
+
+/// Returns a history whose leaders began at `markers`, each a term, an index and a nonce.
+pub(crate) fn history(markers: &[(Term, Index, u64)], commit: Index) -> History {
+    let tenure = |&(term, index, nonce)| LeaderTerm { term, index, nonce, is_forced: false };
+    let lineage = Lineage {
+        origin: Lineage::EMPTY,
+        tenures: markers.iter().map(tenure).collect(),
+        forgotten: 0,
+    };
+    let at = |index| Position {
+        term: markers.iter().rfind(|it| it.1 <= index).map_or(1, |it| it.0),
+        index,
+    };
+    let last = at(commit.max(markers.last().map_or(0, |it| it.1)));
+    History { lineage, committed: at(commit), last }
+}
