@@ -1,8 +1,8 @@
 //! The server under test: how to start it, and what a run may expect of it.
 //!
 //! A run asks its [`Target`] for a [capability](Capabilities), and never which target it is. The implementations are
-//! [`executable::Executable`], [`real::RealServers`], and the built-in server in `mettle-harness`. To add one,
-//! implement the trait in a module, and choose it in `mettle-harness`'s `targets` module.
+//! [`executable::Executable`], [`real::RealServers`], and the built-in server in `mettle-harness`. To add one, see
+//! that crate's `targets` module.
 
 mod capabilities;
 pub mod certificate;

@@ -1,36 +1,20 @@
-//! Chooses the [`Target`] of a run, and implements the one whose members run inside this process.
+//! The target whose members run inside this process.
 
 use std::sync::Arc;
 
-use mettle_cluster::target::executable::Executable;
-use mettle_cluster::target::real::{Real, RealServers};
 use mettle_cluster::target::{Boot, Capabilities, Process, Scope, Target, Tools};
 use mettle_observe::model::Model;
 use mettle_platform::{BoxFuture, Platform};
 
+use super::Candidate;
 use crate::custom::Custom;
-use crate::executable::Executables;
 use crate::server::ServerTools;
 use crate::system::{CommandLine, MemberSpec};
 
-/// Returns the target of a run on real servers, on executables, or otherwise on `custom`'s system.
-pub(crate) fn choose(
-    custom: &Custom,
-    executables: Option<&Executables>,
-    real: Option<Real>,
-) -> Arc<dyn Target> {
-    let (tools, has_maintenance_api) = (&ServerTools, custom.system.has_hashes());
-    match (real, executables) {
-        (Some(settings), _) => Arc::new(RealServers { settings, has_maintenance_api, tools }),
-        (None, Some(it)) => Arc::new(Executable::new(it.inner().clone(), tools)),
-        (None, None) => Arc::new(InProcess(custom.clone())),
-    }
-}
-
-/// Like [`choose`], for the functions without a parameter for it, which use the selected executables.
-pub(crate) fn implied(custom: &Custom) -> Arc<dyn Target> {
-    choose(custom, crate::executable::selected(), None)
-}
+inventory::submit!(Candidate {
+    rank: u32::MAX,
+    choose: |request| Some(Arc::new(InProcess(request.custom.clone()))),
+});
 
 /// A [`System`](crate::system::System), which is Mettle's server unless a test supplies its own.
 struct InProcess(Custom);
