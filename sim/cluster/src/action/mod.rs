@@ -67,20 +67,21 @@ pub async fn run(run: RunContext, planned: PlannedFault) {
     if let Fault::Maintenance(action) = planned.fault {
         return Box::pin(operator::maintenance::run(run, planned, action)).await;
     }
-    let Some(planned) = start::begin(&run, planned).await else { return };
-    #[cfg(madsim)]
-    let turn = operator::maintenance::shared_turn(&run, &planned).await;
-    if run.environment.streams.has_forked(run.environment.now_ns()) {
-        return;
-    }
+    mettle_faults::schedule(&run, planned).await;
+}
+
+/// Injects a fault and heals it, and then ends its turn.
+#[cfg_attr(not(madsim), expect(unused_variables, reason = "only maintenance takes turns"))]
+async fn inject(
+    run: RunContext,
+    planned: PlannedFault,
+    resolved: ResolvedTarget,
+    turn: start::Turn,
+) {
     #[cfg(madsim)]
     if let Some(group) = planned.target.client() {
         return client_process::run(&run, &planned, group).await;
     }
-    let resolved = match resolve(&run, &planned) {
-        Ok(resolved) => resolved,
-        Err(reason) => return skip(&run, &planned, &reason),
-    };
     #[cfg(madsim)]
     let began_ns = run.environment.now_ns();
     registry::handler(&Action::from(&planned.fault))(&run, &planned, &resolved).await;

@@ -60,8 +60,8 @@ pub(super) async fn run(
         #[cfg(madsim)]
         &ProcessFault::CrashPoint { operation, again, unsynced, down_ns } => {
             let member = one_of(run, planned, resolved);
-            let point = crash_point::CrashPoint { run, planned, member, unsynced, down_ns };
-            point.inject(operation, again).await;
+            mettle_faults::crash_point(run, planned, member, [operation, again], unsynced, down_ns)
+                .await;
         }
         #[cfg(madsim)]
         ProcessFault::StallTask { task, stall_ns } => {

@@ -1,7 +1,11 @@
-//! Lets a fault wait for the events of a run.
+//! Lets the shared scheduler run a fault: wait for the events of a run, take a turn, and find its target.
 
+use mettle_faults::Scheduler;
+#[cfg(madsim)]
+pub(crate) use mettle_faults::begin;
 use mettle_observe::wait::RunEvent;
-use mettle_plans::inject::start::{Events, due};
+use mettle_plans::inject::start::Events;
+use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::fault::Trigger;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::member::Member;
@@ -9,16 +13,41 @@ use tokio::sync::oneshot;
 
 use crate::context::RunContext;
 
-/// Waits until a fault is due. Returns it with its actual start time, or `None` if its trigger never fires.
-pub(crate) async fn begin(run: &RunContext, planned: PlannedFault) -> Option<PlannedFault> {
-    let Some(at_ns) = due(run, &planned).await else {
+/// Keeps maintenance actions from starting until it is dropped.
+pub(super) type Turn = Box<dyn Send>;
+
+impl Scheduler for RunContext {
+    type Turn = Turn;
+
+    fn missed(&self, planned: &PlannedFault) {
         let trigger = planned.with_probe_names().trigger().map(|it| format!("`{it}`"));
         let awaited = trigger.as_deref().unwrap_or("the previous step");
         let reason = format!("it was still waiting for {awaited} or its delay when its time ended");
-        run.ledger.explain(planned.id, &reason);
-        return None;
-    };
-    Some(PlannedFault { at_ns, ..planned })
+        self.ledger.explain(planned.id, &reason);
+    }
+
+    #[cfg(madsim)]
+    async fn admit(&self, planned: &PlannedFault) -> Option<Turn> {
+        let turn = super::operator::maintenance::shared_turn(self, planned).await;
+        Some(Box::new(turn))
+    }
+
+    #[cfg(not(madsim))]
+    async fn admit(&self, _: &PlannedFault) -> Option<Turn> {
+        Some(Box::new(()))
+    }
+
+    fn resolve(&self, planned: &PlannedFault) -> Option<ResolvedTarget> {
+        // A fault of a client process affects no member.
+        if cfg!(madsim) && planned.target.client().is_some() {
+            return Some(ResolvedTarget { group: Vec::new(), rest: Vec::new(), link: false });
+        }
+        super::resolve(self, planned).inspect_err(|reason| super::skip(self, planned, reason)).ok()
+    }
+
+    async fn inject(&self, planned: PlannedFault, resolved: ResolvedTarget, turn: Turn) {
+        super::inject(self.clone(), planned, resolved, turn).await;
+    }
 }
 
 impl Events for RunContext {

@@ -2,17 +2,16 @@
 
 use std::collections::BTreeMap;
 
+use mettle_faults::{Power, crash_point, power_loss};
 use mettle_plans::inject::loss::Loss;
 use mettle_plans::inject::process::{self, Processes as _, end_ns};
 use mettle_plans::inject::start::Events as _;
 use mettle_plans::inject::{Run as _, image};
 use mettle_plans::target::ResolvedTarget;
-use mettle_scenarios::fault::{
-    Crash, Group, ImageFault, OPERATIONS_COUNTER, ProcessFault, RECOVERY_COUNTER, Target, Trigger,
-};
+use mettle_scenarios::fault::{Crash, Group, ImageFault, ProcessFault, Target, Trigger};
 use mettle_scenarios::plan::PlannedFault;
-use mettle_scenarios::settings::Unsynced;
 use mettle_scenarios::time::SECOND;
+use mettle_world::disk::{DiskHandle, PowerLoss, PowerLossEffect};
 use mettle_world::host::Host;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
@@ -23,8 +22,37 @@ use super::triggers::Trap;
 /// A node's recovery is taken to last this long after its start (ns).
 const RECOVERY_NS: u64 = SECOND / 10;
 
-fn alone(member: Member) -> ResolvedTarget {
-    ResolvedTarget { group: vec![member], rest: Vec::new(), link: false }
+impl Power for Run {
+    fn disks(&self) -> &DiskHandle {
+        &self.world.disk
+    }
+
+    fn cut_power(&self, member: Member, id: FaultId, policy: PowerLoss) -> Option<PowerLossEffect> {
+        Some(self.power_loss(member, id.0, policy))
+    }
+
+    fn alone(&self, member: Member) -> ResolvedTarget {
+        ResolvedTarget { group: vec![member], rest: Vec::new(), link: false }
+    }
+
+    async fn await_operation(
+        &self,
+        planned: &PlannedFault,
+        member: Member,
+        is_recovering: bool,
+    ) -> bool {
+        let recovered_ns = (self.now_ns() + RECOVERY_NS).min(self.plan.duration_ns);
+        let until_ns = if is_recovering { recovered_ns } else { end_ns(self, planned) };
+        let id = FaultId(planned.id);
+        let is_issued = |waker: &_| {
+            self.world.disk.with(member, |volume, _| volume.poll_operation(id, waker).is_ready())
+        };
+        self.world.wait(until_ns, is_issued).await
+    }
+
+    fn count_operations(&self, counter: &str, operations: u64) {
+        self.state().counters.insert(format!("fault {counter}"), operations);
+    }
 }
 
 impl Run {
@@ -39,7 +67,8 @@ impl Run {
             let until_ns = if planned.trigger().is_some() { 0 } else { self.plan.duration_ns };
             let sleep_until = |at_ns| self.sleep_until(at_ns);
             loss.await_data(self, &self.world.disk, &resolved.group, until_ns, sleep_until).await;
-            return self.crash(planned, resolved, Some(&loss), planned.duration_ns).await;
+            power_loss(self, planned, resolved, &loss, None, planned.duration_ns).await;
+            return;
         }
         match *fault {
             ProcessFault::Kill => {
@@ -52,8 +81,15 @@ impl Run {
                 self.crash_at(planned, resolved, probe, by, down_ns).await;
             }
             ProcessFault::CrashPoint { operation, again, unsynced, down_ns } => {
-                self.crash_point(planned, resolved.group[0], [operation, again], unsynced, down_ns)
-                    .await;
+                crash_point(
+                    self,
+                    planned,
+                    resolved.group[0],
+                    [operation, again],
+                    unsynced,
+                    down_ns,
+                )
+                .await;
             }
             ProcessFault::SlowCpu { share_permille, period_ns } => {
                 self.had_effect(planned);
@@ -72,26 +108,6 @@ impl Run {
                 unreachable!("the plan was validated")
             }
         }
-    }
-
-    /// Kills the target or cuts its power, and restarts it after `down_ns`.
-    async fn crash(
-        &self,
-        planned: &PlannedFault,
-        resolved: &ResolvedTarget,
-        loss: Option<&Loss>,
-        down_ns: u64,
-    ) {
-        for member in &resolved.group {
-            let has_effect = match loss {
-                Some(loss) => (loss.counts)(self.power_loss(*member, planned.id, loss.policy)) > 0,
-                None => self.take_down(*member, planned.id),
-            };
-            if has_effect {
-                self.had_effect(planned);
-            }
-        }
-        self.keep_down(planned, resolved, down_ns).await;
     }
 
     async fn keep_down(&self, planned: &PlannedFault, resolved: &ResolvedTarget, down_ns: u64) {
@@ -116,39 +132,17 @@ impl Run {
         let trap = Trap { trigger: Trigger::Probe(probe.to_owned()), among };
         let reached = self.await_trap(planned.id, trap, 0, end_ns(self, planned)).await;
         let Some(member) = reached.and(self.raised_by(planned.id)) else { return };
-        if !self.world.streams.has_forked(self.now_ns()) {
-            let loss = (by == Crash::PowerLoss).then(|| Loss::any(self.plan.disk.unsynced));
-            self.had_effect(planned);
-            self.crash(planned, &alone(member), loss.as_ref(), down_ns).await;
+        if self.world.streams.has_forked(self.now_ns()) {
+            return;
         }
-    }
-
-    /// Cuts the power at the member's first given disk operation, and again at the second one of its recovery. If an
-    /// operation is not reached, counts how many there were.
-    async fn crash_point(
-        &self,
-        planned: &PlannedFault,
-        member: Member,
-        operations: [u64; 2],
-        unsynced: Unsynced,
-        down_ns: u64,
-    ) {
-        let (disk, id, mut until_ns) =
-            (&self.world.disk, FaultId(planned.id), end_ns(self, planned));
-        for (nth, counter) in operations.into_iter().zip([OPERATIONS_COUNTER, RECOVERY_COUNTER]) {
-            disk.with(member, |volume, _| volume.count_operations(id, nth));
-            let is_issued = |waker: &_| {
-                disk.with(member, |volume, _| volume.poll_operation(id, waker).is_ready())
-            };
-            let is_reached = self.world.wait(until_ns, is_issued).await;
-            let count = disk.with(member, |volume, _| volume.stop_counting(id));
-            if !is_reached {
-                self.state().counters.insert(format!("fault {counter}"), count);
-                return;
-            }
-            self.had_effect(planned);
-            self.crash(planned, &alone(member), Some(&Loss::any(unsynced)), down_ns).await;
-            until_ns = (self.now_ns() + RECOVERY_NS).min(self.plan.duration_ns);
+        self.had_effect(planned);
+        let target = &self.alone(member);
+        if by == Crash::PowerLoss {
+            let loss = Loss::any(self.plan.disk.unsynced);
+            power_loss(self, planned, target, &loss, None, down_ns).await;
+        } else {
+            self.take_down(member, planned.id);
+            self.keep_down(planned, target, down_ns).await;
         }
     }
 

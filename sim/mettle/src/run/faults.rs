@@ -1,7 +1,8 @@
-//! Runs each planned fault: waits for its start, resolves its target, and injects it.
+//! Lets the shared scheduler run a fault: resolves its target, and injects it.
 
 use std::collections::BTreeMap;
 
+use mettle_faults::Scheduler;
 use mettle_plans::inject::{self, Run as _, clock, cut, disk, link, network, start};
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_reports::timeline::FaultSpan;
@@ -16,24 +17,29 @@ use mettle_world::trace::Kind;
 use super::Run;
 use crate::node::Harness as _;
 
-impl Run {
-    pub(super) async fn fault(self, planned: PlannedFault) {
-        let Some(at_ns) = start::due(&self, &planned).await else { return };
-        // `why` continues a run without its later faults.
-        if self.now_ns() >= self.plan.duration_ns || self.world.streams.has_forked(self.now_ns()) {
-            return;
-        }
-        let planned = &PlannedFault { at_ns, ..planned };
-        let Some(resolved) = &self.resolve(planned) else {
+impl Scheduler for Run {
+    type Turn = ();
+
+    async fn admit(&self, _: &PlannedFault) -> Option<()> {
+        (self.now_ns() < self.plan.duration_ns).then_some(())
+    }
+
+    fn resolve(&self, planned: &PlannedFault) -> Option<ResolvedTarget> {
+        let resolved = self.choose_target(planned);
+        if resolved.is_none() {
             self.state().skipped.insert(planned.id);
-            return;
-        };
+        }
+        resolved
+    }
+
+    async fn inject(&self, planned: PlannedFault, resolved: ResolvedTarget, (): ()) {
+        let (planned, resolved) = (&planned, &resolved);
         match &planned.fault {
-            Fault::Network(fault) => network::run(&self, planned, resolved, fault).await,
-            Fault::Cut(fault) => cut::run(&self, planned, resolved, fault).await,
-            Fault::Link(fault) => link::run(&self, planned, resolved, fault).await,
+            Fault::Network(fault) => network::run(self, planned, resolved, fault).await,
+            Fault::Cut(fault) => cut::run(self, planned, resolved, fault).await,
+            Fault::Link(fault) => link::run(self, planned, resolved, fault).await,
             Fault::Clock(fault) => {
-                clock::run(&self, &self.world.clocks, planned, resolved, fault).await;
+                clock::run(self, &self.world.clocks, planned, resolved, fault).await;
             }
             Fault::Disk(fault) => self.disk_fault(planned, resolved, fault).await,
             Fault::Image(fault) => self.image_fault(planned, resolved, fault).await,
@@ -43,9 +49,15 @@ impl Run {
             }
         }
     }
+}
+
+impl Run {
+    pub(super) async fn fault(self, planned: PlannedFault) {
+        mettle_faults::schedule(&self, planned).await;
+    }
 
     /// Returns `None` if no member matches the target, or the fault budget forbids the damage.
-    fn resolve(&self, planned: &PlannedFault) -> Option<ResolvedTarget> {
+    fn choose_target(&self, planned: &PlannedFault) -> Option<ResolvedTarget> {
         let struck = start::involved(self, planned);
         let (mut state, named) = (self.state(), planned.target.groups());
         // Only a fault that names a node affects it before it has joined.

@@ -6,7 +6,6 @@ use madsim::time::TimeHandle;
 use mettle_observe::observer::{Trap, TrapTarget};
 use mettle_observe::wait::RunEvent;
 use mettle_plans::inject::loss::Loss;
-use mettle_plans::inject::process::{end_ns, hold};
 use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::fault::{Crash, Fault, Group, ProcessFault, Target};
 use mettle_scenarios::plan::PlannedFault;
@@ -39,26 +38,8 @@ pub(super) async fn power_loss(
         clock::until(&TimeHandle::current(), at_ns).await;
     };
     loss.await_data(run, &run.environment.disk, &resolved.group, u64::MAX, sleep_until).await;
-    if skip_unwitnessed(run, planned, &resolved.group, planned.duration_ns) {
-        return;
-    }
-    let mut dead = Vec::new();
-    for member in &resolved.group {
-        let Some(effect) = run.cluster.power_loss(FaultId(planned.id), *member, loss.policy) else {
-            continue;
-        };
-        dead.push(*member);
-        if (loss.counts)(effect) > 0 {
-            run.ledger.effect(planned.id, Effect::Seen);
-        }
-    }
-    if dead.is_empty() {
-        return;
-    }
-    let restart = |member: Member| {
-        run.cluster.release(member, FaultId(planned.id));
-    };
-    hold(run, planned, resolved, end_ns(run, planned), dead, restart).await;
+    let (from_ns, down_ns) = (Some(planned.at_ns), planned.duration_ns);
+    mettle_faults::power_loss(run, planned, resolved, &loss, from_ns, down_ns).await;
 }
 
 pub(super) fn crash_at(
