@@ -87,13 +87,13 @@ expose! {
             allowance: ByteBudget,
             writer: mpsc::UnboundedSender<wal_writer::Job>,
             applier: mpsc::UnboundedSender<applier::Job>
-        ) -> EventLoop;
+        ) -> Self;
         fn resume_markers(self: &mut Self, markers: Vec<Lineage>);
         fn run_boxed(self: Self, inbox: mpsc::Receiver<Event>) -> BoxFuture<'static, Result<(), Fatal>>
             = Box::pin(self.run(inbox));
     }
     HandleInternals for Handle {
-        fn new(shared: Arc<Shared>) -> Handle;
+        fn new(shared: Arc<Shared>) -> Self;
         fn shared(self: &Self) -> &Arc<Shared>;
         fn meters(self: &Self) -> &Arc<Meters>;
         fn has_unconfirmed_policy(self: &Self) -> bool;
