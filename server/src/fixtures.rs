@@ -5,9 +5,19 @@ use bytes::Bytes;
 use mettle_core::command::{Body, Command, Header, LeaderTerm, Lineage, ProposalId, PutRequest};
 use mettle_core::consensus::types::{Entry, Index, Payload, Term};
 use mettle_core::identity::Identity;
+use mettle_core::limits::StoreLimits;
 use mettle_core::peer::{History, Position};
 
 pub(crate) const IDENTITY: Identity = Identity { cluster_id: 0xc1, member_id: 0xa };
+
+/// Limits with which a few writes fill several segments.
+pub(crate) const TINY: StoreLimits = StoreLimits {
+    compaction_step_records: 3,
+    values_bytes: 2 << 10,
+    unstored_bytes: 200,
+    segment_bytes: 1 << 10,
+    ..StoreLimits::USUAL
+};
 
 /// Returns a log entry that carries `body`.
 pub(crate) fn entry(index: u64, body: Body) -> Entry {

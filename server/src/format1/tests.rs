@@ -9,7 +9,6 @@ use mettle_core::apply::apply_batch;
 use mettle_core::command::Body;
 use mettle_core::consensus::types::{HardState, SnapshotMark};
 use mettle_core::identity::Identity;
-use mettle_core::limits::StoreLimits;
 use mettle_core::mvcc::Store;
 use mettle_core::node::membership::members_file::MembersFile;
 use mettle_core::node::storage::snapshot::STATE_FILE;
@@ -69,7 +68,7 @@ impl Member {
         let opened = Wal::open(disk.clone(), wal::DIR, identity, Options::default());
         let (_, recovered) = runtime.block_on(opened).unwrap();
         let file = disk.state_file(STATE_FILE).unwrap();
-        let store = Store::open(file, identity, StoreLimits::default()).unwrap();
+        let store = Store::open(file, identity, crate::fixtures::TINY).unwrap();
         (store, recovered, runtime.block_on(MembersFile::read(&*disk)))
     }
 

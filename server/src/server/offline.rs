@@ -103,7 +103,9 @@ mod tests {
 
     fn config(flags: &[&str]) -> Config {
         let flags = flags.iter().map(|flag| (*flag).to_owned());
-        flags::read(flags, []).unwrap().flags.config().unwrap()
+        let mut config = flags::read(flags, []).unwrap().flags.config().unwrap();
+        config.limits.store = crate::fixtures::TINY;
+        config
     }
 
     fn entry(own: NodeId, index: u64) -> Entry {

@@ -1,9 +1,8 @@
-//! The declaration of an action, and the list of all that a program links.
+//! The declaration of an action.
 
 use std::ops::RangeInclusive;
-use std::sync::LazyLock;
 
-use crate::{FaultImpact, Group, Need, Parameter, ProcessState, Requirement, released};
+use crate::{FaultImpact, Group, Need, Parameter, ProcessState, Requirement};
 
 /// Everything about a kind of action, except how it runs.
 #[derive(Debug, PartialEq, Eq)]
@@ -62,11 +61,6 @@ impl Declaration {
         requires: Requirement::Nothing,
         only_simulated: None,
     };
-
-    /// Looks up a declaration by name.
-    pub fn named(name: &str) -> Option<&'static Declaration> {
-        declared().iter().copied().find(|it| it.name == name)
-    }
 }
 
 /// The component that an action affects.
@@ -126,20 +120,3 @@ pub const ANY_RUNNING: Targets = Targets {
     against_rest: false,
     strikes_stopped: false,
 };
-
-/// Adds a declaration to the program when it is passed to [`submit!`](crate::submit).
-pub struct Declared(pub &'static Declaration);
-
-inventory::collect!(Declared);
-
-/// Returns the program's declarations, sorted by name because the order of linking varies.
-pub fn declared() -> &'static [&'static Declaration] {
-    static ALL: LazyLock<Vec<&Declaration>> = LazyLock::new(|| {
-        let submitted = inventory::iter::<Declared>().map(|it| it.0);
-        let mut all: Vec<_> = released::ALL.into_iter().chain(submitted).collect();
-        all.sort_by_key(|it| it.name);
-        all.dedup();
-        all
-    });
-    &ALL
-}

@@ -14,11 +14,13 @@ mod group;
 mod impact;
 mod need;
 mod parameter;
+mod registry;
 pub mod released;
 
-pub use declaration::{ANY_RUNNING, Declaration, Declared, Family, Targets, declared};
+pub use declaration::{ANY_RUNNING, Declaration, Family, Targets};
 pub use group::{Group, UnknownGroup};
 pub use impact::{FaultImpact, ProcessState};
 pub use inventory::submit;
 pub use need::{Need, Requirement, UNDOCUMENTED};
 pub use parameter::{Domain, Parameter};
+pub use registry::{Declared, declared};

@@ -38,8 +38,12 @@ fn every_flag_takes_its_range_and_no_more() {
         assert!(flag.starts_with(PREFIX), "{flag}");
         let given = |value: usize| -> Result<usize, String> {
             let arg = format!("--{flag}={}", bound.show(value));
-            let ballast = [("ETCD_BOUND_BALLAST_BYTES", "1GiB")];
-            let environment = if flag == "bound-segment-bytes" { &ballast[..] } else { &[] };
+            // The ballast must hold two segments.
+            let environment: &[_] = match flag {
+                "bound-segment-bytes" => &[("ETCD_BOUND_BALLAST_BYTES", "1GiB")],
+                "bound-ballast-bytes" => &[("ETCD_BOUND_SEGMENT_BYTES", "1KiB")],
+                _ => &[],
+            };
             let mut limits = limits(&["--max-request-bytes=1", &arg], environment)?;
             Ok(*(bound.field)(&mut limits))
         };

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use mettle_checker::history;
 use mettle_checker::service::{Call, Candidacy, Exemption, FaultSpan};
+use mettle_observe::check::ReportedFact;
 pub use mettle_observe::violation::Violation;
 use mettle_reports::timeline::Timeline;
 use mettle_reports::verdict::{FaultCount, Operations};
@@ -15,7 +16,6 @@ use mettle_world::trace::Line;
 use serde::Serialize;
 
 use crate::error::HarnessError;
-use crate::verdict::invariant::ReportedFact;
 pub use state_dump::{MemberDump, Row, StateDump};
 
 /// Everything that one run produced.

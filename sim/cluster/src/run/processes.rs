@@ -42,7 +42,7 @@ pub fn on_real_servers(
     match runtime.block_on(async { subject.target.launch(spec, trace.clone()) })? {
         Launched::Processes(environment, cluster, stalls) => {
             let spec = Arc::new(spec.clone());
-            let outcome = runtime.block_on(stages(spec, subject, environment, cluster, stalls));
+            let outcome = runtime.block_on(stages(spec, subject, *environment, cluster, stalls));
             // Do not wait for the relays to drain.
             runtime.shutdown_background();
             outcome.map_err(failed)

@@ -42,7 +42,7 @@ pub(crate) fn write(
     file("verdict.json", &|out| out.write_all(verdict.print().as_bytes()))?;
     match target.manifest(ledger.model()) {
         Some(manifest) => {
-            file(Manifest::FILE, &|out| Ok(serde_json::to_writer_pretty(out, &manifest)?))?
+            file(Manifest::FILE, &|out| Ok(serde_json::to_writer_pretty(out, &manifest)?))?;
         }
         // An earlier report in this directory may have one.
         None => drop(std::fs::remove_file(folder.join(Manifest::FILE))),

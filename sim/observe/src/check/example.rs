@@ -28,6 +28,7 @@ impl Check for TermsAscend {
     }
 }
 
+#[cfg(test)]
 mod tests {
     use mettle_scenarios::checks;
 

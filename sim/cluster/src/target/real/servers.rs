@@ -29,7 +29,7 @@ pub struct RealServers {
 #[cfg(not(madsim))]
 pub enum Launched {
     /// Processes into which the run injects its faults.
-    Processes(Environment, Cluster, Stalls),
+    Processes(Box<Environment>, Cluster, Stalls),
     /// A cluster that others operate.
     Existing(Endpoints),
 }
@@ -94,5 +94,5 @@ fn start(spec: &RunSpec, server: Server, flags: Vec<String>, trace: Trace) -> io
         let members = members.processes().into_iter().map(|(_, process)| process);
         members.chain([std::process::id()]).collect()
     })?;
-    Ok(Launched::Processes(environment, cluster, stalls))
+    Ok(Launched::Processes(Box::new(environment), cluster, stalls))
 }
