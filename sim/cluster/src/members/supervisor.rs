@@ -31,10 +31,10 @@ pub(super) async fn run(cluster: Cluster, mut events: mpsc::UnboundedReceiver<Ev
     while let Some(event) = events.recv().await {
         match event {
             Event::Ended { member, boot_number, ended } => {
-                cluster.ended(member, boot_number, ended)
+                cluster.ended(member, boot_number, ended);
             }
             Event::Fenced { member, boot_number, down } => {
-                cluster.fenced(member, boot_number, down)
+                cluster.fenced(member, boot_number, down);
             }
         }
     }

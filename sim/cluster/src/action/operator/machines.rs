@@ -53,7 +53,9 @@ pub(crate) trait Machines {
 
 impl<M: Machines> Operator<M> {
     pub(crate) fn start(&mut self, group: &[Member]) {
-        group.iter().for_each(|it| self.machines.start(*it));
+        for &member in group {
+            self.machines.start(member);
+        }
     }
 
     /// Stops members with SIGTERM, and kills those that take too long.
@@ -69,7 +71,9 @@ impl<M: Machines> Operator<M> {
     }
 
     pub(crate) fn kill(&mut self, group: &[Member]) {
-        group.iter().for_each(|it| self.machines.kill(*it));
+        for &member in group {
+            self.machines.kill(member);
+        }
     }
 
     pub(crate) fn flags(&self, member: Member) -> Flags {

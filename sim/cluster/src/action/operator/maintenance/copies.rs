@@ -105,6 +105,6 @@ mod tests {
 
     #[test]
     fn a_marker_is_found_among_other_bytes() {
-        assert_eq!(Vec::from_iter(numbers(b"..!w/000017..!w/00x")), [17]);
+        assert_eq!(numbers(b"..!w/000017..!w/00x").collect::<Vec<_>>(), [17]);
     }
 }

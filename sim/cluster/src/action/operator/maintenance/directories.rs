@@ -115,7 +115,9 @@ impl Maintainer {
     /// Replaces the data directories of `group`, and records which writes that removed.
     fn removing(&mut self, group: &[Member], replace: impl Fn(&Maintainer, Member)) {
         self.check_copies();
-        group.iter().for_each(|it| replace(self, *it));
+        for &member in group {
+            replace(self, member);
+        }
         self.removals_ns.insert(self.now_ns());
         self.note_removed();
     }
