@@ -17,9 +17,10 @@ static SELECTED: OnceLock<Executables> = OnceLock::new();
 
 /// The executables that the members run
 #[derive(Args, Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(transparent)]
+#[serde(default)]
 pub struct Executables {
     #[command(flatten)]
+    #[serde(flatten)]
     programs: Programs,
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Without `cfg(madsim)` the members are real processes (see `machine`), but the interface is the same.
 
+mod inject;
+
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

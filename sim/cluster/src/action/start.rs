@@ -52,11 +52,11 @@ impl Scheduler for RunContext {
 
 impl Events for RunContext {
     fn began(&self, id: u32, until_ns: u64) -> impl Future<Output = Option<()>> {
-        notified(self, self.observer.wait_for(RunEvent::Began(id)), until_ns)
+        self.event(RunEvent::Began(id), until_ns)
     }
 
     fn ended(&self, id: u32, until_ns: u64) -> impl Future<Output = Option<()>> {
-        notified(self, self.observer.wait_for(RunEvent::Ended(id)), until_ns)
+        self.event(RunEvent::Ended(id), until_ns)
     }
 
     fn triggered(
@@ -66,11 +66,11 @@ impl Events for RunContext {
         skip: u64,
         until_ns: u64,
     ) -> impl Future<Output = Option<()>> {
-        notified(self, self.observer.wait_for_trigger(id, trigger, skip), until_ns)
+        self.trigger(id, trigger, skip, until_ns)
     }
 
     fn elected(&self, until_ns: u64) -> impl Future<Output = Option<()>> {
-        notified(self, self.observer.wait_for(RunEvent::Trigger(Trigger::LeaderElected)), until_ns)
+        self.event(RunEvent::Trigger(Trigger::LeaderElected), until_ns)
     }
 
     fn has_leader(&self) -> bool {
@@ -86,8 +86,31 @@ impl Events for RunContext {
     }
 }
 
+/// Each wait begins at the call, not at the first poll.
+impl RunContext {
+    /// Waits for the next occurrence of an event. Returns `None` if `until_ns` is reached first.
+    pub fn event(
+        &self,
+        event: RunEvent,
+        until_ns: u64,
+    ) -> impl Future<Output = Option<()>> + use<> {
+        notified(self.clone(), self.observer.wait_for(event), until_ns)
+    }
+
+    /// Like [`RunContext::event`], for the trigger of fault `id` after `skip` earlier occurrences.
+    pub fn trigger(
+        &self,
+        id: u32,
+        trigger: Trigger,
+        skip: u64,
+        until_ns: u64,
+    ) -> impl Future<Output = Option<()>> + use<> {
+        notified(self.clone(), self.observer.wait_for_trigger(id, trigger, skip), until_ns)
+    }
+}
+
 /// Waits for a notification. Returns `None` if `until_ns` is reached first.
-async fn notified(run: &RunContext, signal: oneshot::Receiver<()>, until_ns: u64) -> Option<()> {
+async fn notified(run: RunContext, signal: oneshot::Receiver<()>, until_ns: u64) -> Option<()> {
     tokio::select! {
         biased;
         signal = signal => signal.ok(),
