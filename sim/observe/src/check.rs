@@ -21,6 +21,7 @@ mod full_disk;
 mod hashes;
 mod index_orders;
 mod leader_disk;
+mod leaks;
 mod lease_promises;
 mod log_length;
 mod log_matching;
@@ -37,7 +38,7 @@ mod wal_seal;
 use std::any::type_name;
 use std::fmt::Debug;
 
-use mettle_platform::hook::{Fact, RaftEvent, StorageEvent};
+use mettle_platform::hook::{Fact, MemberStatus, RaftEvent, StorageEvent};
 use mettle_scenarios::checks::Cases;
 use mettle_spec::RunSpec;
 use mettle_world::member::Member;
@@ -114,6 +115,10 @@ pub(crate) enum Event<'a> {
     Starts,
     /// The cluster has no clients. A member's such events are more than a second apart.
     Idle,
+    /// A sample of the member's resource usage in the idle period.
+    Usage(&'a MemberStatus),
+    /// The idle period is over. The event repeats while a check objects, and a violation counts only at the deadline.
+    Settles(IdlePeriod),
     /// An epoch other than the first has begun.
     EpochBegins,
     /// The member was elected before the epoch that has just begun.
@@ -125,6 +130,17 @@ pub(crate) enum Event<'a> {
     RunEnds,
     /// The run has ended with this member in the cluster.
     End,
+}
+
+/// What the harness knows about a member's clients and peers in the idle period.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct IdlePeriod {
+    /// The number of watchers that were created and closed in it.
+    pub closed_watchers: usize,
+    /// The number of watchers that may have been created after those were closed.
+    pub new_watchers: usize,
+    /// Whether a peer is permanently down, so that messages may be queued for it.
+    pub lacks_peers: bool,
 }
 
 /// An internal event that a member reported through the simulator hook.

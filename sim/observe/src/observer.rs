@@ -26,10 +26,10 @@ use crate::check::{Event, ReportedFact};
 use crate::model::Model;
 use crate::recovery::{self, Recovery, Source};
 use crate::rules::Rules;
+use crate::status::StatusTracker;
 use crate::status::messages::{Link, Messages};
 use crate::status::replaced::{NEW_STATE, Replacements};
 use crate::status::states::{StateSet, States};
-use crate::status::{Leftovers, StatusTracker};
 use crate::violation::Violation;
 use crate::wait::{self, RunEvent, Waits};
 use crate::wal::LogReader;
@@ -80,7 +80,6 @@ struct State {
     standings: StatusTracker,
     /// The likely machine of each voter whose id was unknown when a leader reported it.
     inferred_voters: BTreeMap<u64, Member>,
-    leftovers: Leftovers,
     messages: Messages,
     probes: BTreeMap<&'static str, u64>,
     members: BTreeMap<NodeId, Member>,
@@ -228,7 +227,7 @@ impl Observer {
             enters(it, entered) || was_starting && *it == RunEvent::Running(member)
         });
         if self.0.reports_status.load(Ordering::Relaxed) {
-            self.state().leftovers.stands(member, &standing);
+            self.check(member, Event::Usage(&standing));
         }
         if !self.is_watching() {
             return;

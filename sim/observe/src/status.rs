@@ -1,7 +1,6 @@
 //! Tracks each member's reported status, and turns changes into trace lines and timeline records.
 
 pub(crate) mod history;
-mod leaks;
 #[cfg(any(madsim, test))]
 pub(crate) mod messages;
 mod polled;
@@ -16,7 +15,6 @@ use mettle_platform::hook::{MemberStatus, TracedMessage};
 use mettle_reports::timeline::{Progress, RoleChange};
 use mettle_world::member::Member;
 
-pub use leaks::{LeakContext, Leftovers};
 pub use polled::{is_polled, status_of};
 pub use replaced::{NEW_STATE, Replaced};
 

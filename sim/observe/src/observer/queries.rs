@@ -11,9 +11,10 @@ use mettle_world::sabotaged;
 use tokio::sync::oneshot;
 
 use super::{Observer, Trap, enters, wake};
-use crate::check::{Event, ReportedFact};
+use crate::check::{Event, IdlePeriod, ReportedFact};
 use crate::rules::Rules;
-use crate::status::{Leftovers, Replaced, StatusTracker};
+use crate::status::{Replaced, StatusTracker};
+use crate::violation::Violation;
 use crate::wait::RunEvent;
 use crate::wal::Damage;
 
@@ -42,9 +43,12 @@ impl Observer {
         }
     }
 
-    /// Returns the resource usage that members have reported since [`Observer::ask_what_is_left`].
-    pub fn leftovers(&self) -> Leftovers {
-        self.state().leftovers.clone()
+    /// Examines a member after the idle period. The violation is not recorded, because the member may still settle.
+    pub fn unsettled(&self, member: Member, period: IdlePeriod) -> Option<Violation> {
+        let (environment, rules) = (&self.0.environment, &mut self.state().rules);
+        let recorded = rules.violations.len();
+        rules.check(environment.now_ns(), member, Event::Settles(period), &environment.disk);
+        rules.violations.drain(recorded..).next()
     }
 
     /// Takes the Raft messages recorded so far.

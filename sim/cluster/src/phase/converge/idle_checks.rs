@@ -1,8 +1,8 @@
 //! Checks that idle members free the resources of finished work and seal their WALs.
 
 use futures_util::future::join;
-use mettle_observe::status::LeakContext;
-use mettle_scenarios::{checks, time::MILLISECOND};
+use mettle_observe::check::IdlePeriod;
+use mettle_scenarios::time::MILLISECOND;
 use mettle_world::member::Member;
 
 use crate::context::RunContext;
@@ -30,21 +30,15 @@ pub(super) async fn look(
     run.observer.ask_what_is_left();
     let (gone, ()) = join(listening, inspect_wals(run, members)).await;
     let left_ns = run.now_ns();
-    let of = |member: Member| LeakContext {
-        watchers: gone.iter().filter(|left| **left == member).count(),
-        newcomers: run.recorder.watchers_since(member, left_ns - RETRY_NS),
+    let period = |member: Member| IdlePeriod {
+        closed_watchers: gone.iter().filter(|left| **left == member).count(),
+        new_watchers: run.recorder.watchers_since(member, left_ns - RETRY_NS),
         lacks_peers: run.model().members().len() < run.model().peer_urls().len()
             || !run.cluster.gone().is_empty(),
     };
-    if !members.is_empty() {
-        run.count_case(checks::NOTHING_LEFT);
-    }
-    loop {
-        let leftovers = run.observer.leftovers();
-        let mut left = members.iter().filter_map(|member| leftovers.of(*member, of(*member)));
-        let Some(reason) = left.next() else { return };
+    while let Some(found) = members.iter().find_map(|it| run.observer.unsettled(*it, period(*it))) {
         if run.now_ns() >= left_ns + TIMEOUT_NS {
-            return run.violate(checks::NOTHING_LEFT, reason);
+            return run.violate(found.rule, found.reason);
         }
         run.sleep_ns(RETRY_NS / 2).await;
     }
