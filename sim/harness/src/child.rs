@@ -56,9 +56,8 @@ pub fn child_of_test(arguments: Vec<OsString>, custom: &Custom) -> ! {
 /// Runs the plan on standard input.
 pub fn child(args: &ChildArgs, custom: &Custom) -> Result<u8, HarnessError> {
     inner::run(&args.run, custom.system.probes(), &|| {
-        // A library test repeats its own selection in each child.
-        let executables = crate::executable::selected().cloned().or(args.executables.found()?);
-        Ok(custom.subject(targets::choose(custom, executables.as_ref(), args.real.clone())))
+        let executables = args.executables.found()?;
+        Ok(custom.subject(targets::selected_or(custom, executables.as_ref(), args.real.clone())))
     })
 }
 

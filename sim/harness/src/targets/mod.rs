@@ -53,7 +53,16 @@ pub(crate) fn choose(
     candidates.iter().find_map(|it| (it.choose)(&request)).expect("the last accepts every request")
 }
 
-/// Like [`choose`], for the functions without a parameter for it, which use the selected executables.
+/// Like [`choose`], but [`Executables::select`] takes precedence. A library test repeats that call in each child.
+pub(crate) fn selected_or(
+    custom: &Custom,
+    executables: Option<&Executables>,
+    real: Option<Real>,
+) -> Arc<dyn Target> {
+    choose(custom, crate::executable::selected().or(executables), real)
+}
+
+/// Returns the target for the released functions that have no parameter for it.
 pub(crate) fn implied(custom: &Custom) -> Arc<dyn Target> {
-    choose(custom, crate::executable::selected(), None)
+    selected_or(custom, None, None)
 }
