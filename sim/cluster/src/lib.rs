@@ -14,6 +14,7 @@
 
 pub mod action;
 pub mod client;
+pub mod compat;
 pub mod context;
 pub mod error;
 pub mod generator;

@@ -1,11 +1,13 @@
-//! Schedules a planned fault, and injects power losses. This crate exists only for Mettle's two harnesses.
+//! Schedules a planned fault, and injects pauses and power losses. This crate exists only for Mettle's two harnesses.
 //!
 //! It builds on [`mettle_plans::inject`], which has the triggers and the other shared faults. The traits here hold what
 //! the harnesses do differently.
 #![doc(hidden)]
 
 mod power;
+mod process;
 mod scheduler;
 
 pub use power::{Power, crash_point, power_loss};
-pub use scheduler::{Scheduler, begin, schedule};
+pub use process::interrupt;
+pub use scheduler::{Scheduler, schedule};

@@ -6,7 +6,7 @@ use crate::run_context::RunContext;
 
 /// Runs one planned fault from its trigger until it is healed.
 pub async fn run(run: RunContext, planned: PlannedFault) {
-    mettle_cluster::action::run(run.inner(), planned).await;
+    mettle_cluster::action::run(run.inner(), (&planned).into()).await;
 }
 
 // Former paths, kept for compatibility.

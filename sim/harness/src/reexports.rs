@@ -42,7 +42,7 @@ pub mod error {
 
 /// Counts what the faults of a plan did to the network and the disks.
 pub mod fault_counters {
-    pub use mettle_cluster::context::fault_counters::consequences;
+    pub use mettle_cluster::compat::consequences;
 }
 
 /// Custom invariants that a test supplies. They are checked after each run.
@@ -60,8 +60,9 @@ pub mod limits {
 
 /// Runs the members as real processes on this machine instead of in the simulator.
 pub mod machine {
+    pub use mettle_cluster::compat::can_do;
     pub use mettle_cluster::target::real::{
-        Address, Allowed, Endpoints, Real, Servers, can_do, end_with_parent,
+        Address, Allowed, Endpoints, Real, Servers, end_with_parent,
     };
     #[cfg(not(madsim))]
     pub use mettle_cluster::target::real::{

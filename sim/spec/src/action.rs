@@ -1,7 +1,7 @@
 //! The actions of a run: what each does, to which members, and when.
 
 use mettle_kinds::{Declaration, Parameter};
-use mettle_scenarios::fault::{self, ClientFault, Fault, Kind, Start, Target};
+use mettle_scenarios::fault::{self, ClientFault, Fault, Kind, Start, Target, Trigger};
 use serde_json::{Map, Value};
 
 /// Maximum number of writes that one fault has in flight.
@@ -27,6 +27,11 @@ pub struct PlannedAction {
 }
 
 impl PlannedAction {
+    /// Returns the trigger that the action waits for, if any.
+    pub fn trigger(&self) -> Option<&Trigger> {
+        self.start.as_ref()?.after.as_ref()
+    }
+
     /// Returns the values of the parameters. Panics unless the action has a declaration.
     pub fn arguments(&self) -> &Arguments {
         match &self.action {

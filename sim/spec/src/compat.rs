@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mettle_kinds::Declaration;
+use mettle_plans::inject::start::{self, Events};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Fault, Group};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Traffic;
 use mettle_scenarios::tape::Tape;
+use mettle_world::member::Member;
 use serde_json::{Value, json};
 
 use crate::{Action, Arguments, PlannedAction, RunSpec, limits};
@@ -125,17 +127,6 @@ impl From<&Fault> for Action {
     }
 }
 
-impl From<&Action> for Fault {
-    fn from(action: &Action) -> Fault {
-        match action {
-            Action::Fault(fault) => fault.clone(),
-            Action::Named(_, Arguments(fields)) => {
-                serde_json::from_value(fields.clone().into()).expect("they are a fault's fields")
-            }
-        }
-    }
-}
-
 impl From<&PlannedFault> for PlannedAction {
     fn from(planned: &PlannedFault) -> PlannedAction {
         let PlannedFault { id, fault, target, at_ns, duration_ns, name, start } = planned.clone();
@@ -143,9 +134,31 @@ impl From<&PlannedFault> for PlannedAction {
     }
 }
 
-impl From<&PlannedAction> for PlannedFault {
-    fn from(planned: &PlannedAction) -> PlannedFault {
-        let PlannedAction { id, action, target, at_ns, duration_ns, name, start } = planned.clone();
-        PlannedFault { id, fault: (&action).into(), target, at_ns, duration_ns, name, start }
+impl PlannedAction {
+    /// Returns the form that the released injectors take, if the action has a variant in the released enums.
+    pub fn released(&self) -> Option<PlannedFault> {
+        self.action.fault().map(|_| self.stored())
+    }
+
+    /// See [`start::due`], which reads only the schedule and the target.
+    pub async fn due(&self, run: &impl Events) -> Option<u64> {
+        start::due(run, &self.stored()).await
+    }
+
+    /// See [`start::involved`], which reads only the schedule.
+    pub fn involved(&self, run: &impl Events) -> Vec<Member> {
+        start::involved(run, &self.stored())
+    }
+
+    /// Not public, because the result may be a disguise.
+    pub(crate) fn stored(&self) -> PlannedFault {
+        let PlannedAction { id, action, target, at_ns, duration_ns, name, start } = self.clone();
+        let fault = match action {
+            Action::Fault(fault) => fault,
+            Action::Named(_, Arguments(fields)) => {
+                serde_json::from_value(fields.into()).expect("they are a fault's fields")
+            }
+        };
+        PlannedFault { id, fault, target, at_ns, duration_ns, name, start }
     }
 }

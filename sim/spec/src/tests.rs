@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use mettle_kinds::{Declaration, Declared, Family, Need, Parameter};
 use mettle_plans::planner;
-use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 use mettle_scenarios::{Plan, fault, needs};
 use serde_json::{Value, json};
@@ -143,7 +142,8 @@ fn a_declared_action_is_not_a_crash_and_converts_back() {
         let plan = plan(&format!("[[fault]]\nkind = '{}'", declaration.name), 1).unwrap();
         let planned = &RunSpec::from(&plan).actions[0];
         assert_eq!((planned.action.name(), planned.action.fault()), (declaration.name, None));
-        assert_eq!(PlannedFault::from(planned), plan.faults[0]);
+        assert_eq!(planned.released(), None);
+        assert_eq!(planned.stored(), plan.faults[0]);
     }
 }
 

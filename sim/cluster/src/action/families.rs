@@ -6,6 +6,8 @@ use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::fault::{self, Fault};
 use mettle_scenarios::plan::PlannedFault;
 
+#[cfg(madsim)]
+use super::operator::maintenance;
 use super::registry::register_family;
 use crate::context::RunContext;
 
@@ -14,7 +16,12 @@ register_family!(Fault::Cut => cut::run);
 register_family!(Fault::Link => link::run);
 register_family!(Fault::Process => super::process::run);
 register_family!(Fault::Client => super::client::run);
+#[cfg(not(madsim))]
 register_family!(Fault::Operator => operator);
+#[cfg(madsim)]
+register_family!(Fault::Operator => operator, maintenance::SHARED);
+#[cfg(madsim)]
+register_family!(Fault::Maintenance => maintenance::run, maintenance::EXCLUSIVE);
 #[cfg(madsim)]
 register_family!(Fault::Disk => super::disk::run);
 #[cfg(madsim)]

@@ -33,50 +33,45 @@ mod start;
 mod witness;
 
 use mettle_observe::model::Machine;
-pub(crate) use mettle_plans::inject::start::involved as struck;
 use mettle_plans::target::ResolvedTarget;
-#[cfg(madsim)]
-use mettle_scenarios::fault::Fault;
-use mettle_scenarios::plan::PlannedFault;
-use mettle_spec::Action;
+use mettle_scenarios::fault::{Fault, ImageFault};
+use mettle_spec::PlannedAction;
 use mettle_world::trace::Kind;
 
 use crate::context::RunContext;
 
 /// Starts a task for each planned action.
 pub(crate) fn start_all(context: &RunContext) -> Vec<tokio::task::JoinHandle<()>> {
-    let start = |planned: PlannedFault| {
-        #[cfg(madsim)]
-        operator::maintenance::prepare(context, &planned);
-        tokio::spawn(run(context.clone(), planned))
+    let start = |planned: &PlannedAction| {
+        if let Some(registration) = registry::find(&planned.action) {
+            (registration.scheduling.prepare)(context, planned);
+        }
+        tokio::spawn(run(context.clone(), planned.clone()))
     };
-    // The triggers, the targets and the ledger are released, so they take an action in its stored form.
-    context.spec.actions.iter().map(PlannedFault::from).map(start).collect()
+    context.spec.actions.iter().map(start).collect()
 }
 
-/// Runs one planned fault from its trigger until it is healed.
-pub async fn run(run: RunContext, planned: PlannedFault) {
-    let planned = match run.target.adapt(&run.spec, &planned) {
-        Ok(adapted) => adapted,
-        Err(reason) => {
-            run.model().not_checked(format!("the fault `{}`: {reason}", planned.fault.word()));
-            return skip(&run, &planned, &reason);
+/// Runs one planned action from its trigger until it is healed.
+pub async fn run(run: RunContext, planned: PlannedAction) {
+    match run.target.adapt(&run.spec, &planned) {
+        Ok(adapted) => {
+            // A custom workload can run an action that is not in the plan.
+            (registry::of(&adapted.action).scheduling.prepare)(&run, &adapted);
+            mettle_faults::schedule(&run, adapted).await;
         }
-    };
-    #[cfg(madsim)]
-    if let Fault::Maintenance(action) = planned.fault {
-        return Box::pin(operator::maintenance::run(run, planned, action)).await;
+        Err(reason) => {
+            run.model().not_checked(format!("the fault `{}`: {reason}", planned.action.name()));
+            skip(&run, planned.id, &reason);
+        }
     }
-    mettle_faults::schedule(&run, planned).await;
 }
 
 /// Injects a fault and heals it, and then ends its turn.
-#[cfg_attr(not(madsim), expect(unused_variables, reason = "only maintenance takes turns"))]
 async fn inject(
     run: RunContext,
-    planned: PlannedFault,
+    planned: PlannedAction,
     resolved: ResolvedTarget,
-    turn: start::Turn,
+    turn: registry::Turn,
 ) {
     #[cfg(madsim)]
     if let Some(group) = planned.target.client() {
@@ -84,8 +79,7 @@ async fn inject(
     }
     #[cfg(madsim)]
     let began_ns = run.environment.now_ns();
-    registry::handler(&Action::from(&planned.fault))(&run, &planned, &resolved).await;
-    #[cfg(madsim)]
+    (registry::of(&planned.action).run)(&run, &planned, &resolved).await;
     drop(turn);
     #[cfg(madsim)]
     repair::watch(&run, &planned, &resolved.group, began_ns).await;
@@ -98,22 +92,22 @@ pub(crate) fn collect(run: &RunContext, outcome: &mut crate::outcome::Outcome) {
 }
 
 /// Records that a fault is skipped. `reason` goes into the trace, and so into the event hash.
-pub(crate) fn skip(run: &RunContext, planned: &PlannedFault, reason: &str) {
-    run.note(Kind::Fault, format_args!("{} is skipped: {reason}", planned.id));
-    run.ledger.skip(planned.id, reason);
+pub(crate) fn skip(run: &RunContext, id: u32, reason: &str) {
+    run.note(Kind::Fault, format_args!("{id} is skipped: {reason}"));
+    run.ledger.skip(id, reason);
 }
 
 /// Resolves the fault's target in the current cluster state, or returns the reason to skip the fault.
-fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, String> {
-    let kind = planned.fault.kind();
+fn resolve(run: &RunContext, planned: &PlannedAction) -> Result<ResolvedTarget, String> {
+    let kind = planned.action.kind();
     let mut view = run.view();
-    view.struck = struck(run, planned);
+    view.struck = planned.involved(run);
     if kind.targets.strikes_stopped {
         let gone = run.cluster.gone();
         view.running = view.members.iter().copied().filter(|m| !gone.contains(m)).collect();
     }
     let candidates = view.running.clone();
-    if planned.fault.damages() {
+    if planned.action.damages() {
         let voters = run.model().listed_voters().len();
         run.budget.resize(voters);
         view.running = run.budget.open_to(&view.running);
@@ -132,9 +126,13 @@ fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, S
             format!("{}: no member matches the target", planned.target)
         }
     };
-    let resolved = view.resolve_fault(planned, &candidates).ok_or_else(no_target)?;
+    let mut resolved = view.resolve(planned.id, planned.target);
+    if planned.action.fault() == Some(&Fault::Image(ImageFault::Swap)) {
+        resolved = resolved.and_then(|it| view.with_partner(planned.id, it, &candidates));
+    }
+    let resolved = resolved.ok_or_else(no_target)?;
     needs::check(run, planned, &resolved.group)?;
-    if planned.fault.damages() {
+    if planned.action.damages() {
         let empty = needs::without_data(run);
         run.budget.damage(&resolved.group, &empty).map_err(|too_many| too_many.to_string())?;
     }

@@ -3,7 +3,7 @@
 use mettle_observe::model::Impairment::{Displaced, Downgrading, Maintained, Moving, Stopped};
 use mettle_observe::model::Role;
 use mettle_scenarios::needs::{self, Need};
-use mettle_scenarios::plan::PlannedFault;
+use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
 
 use super::witness;
@@ -12,7 +12,7 @@ use crate::context::RunContext;
 /// Returns the reason to skip an action on `group` now, if there is one.
 pub(super) fn check(
     run: &RunContext,
-    planned: &PlannedFault,
+    planned: &PlannedAction,
     group: &[Member],
 ) -> Result<(), String> {
     let (model, now_ns) = (run.model(), run.environment.now_ns());
@@ -34,7 +34,7 @@ pub(super) fn check(
         Need::Witness => !witness::is_missing(run, planned),
         _ => unreachable!("{need:?} has no condition"),
     };
-    let unmet = needs::of(planned.fault.kind()).into_iter().find(|need| !is_met(need));
+    let unmet = needs::of(planned.action.kind()).into_iter().find(|need| !is_met(need));
     unmet.map_or(Ok(()), |need| Err(format!("it needs {}", need.description())))
 }
 

@@ -7,6 +7,7 @@ mod internal;
 #[cfg(madsim)]
 mod power;
 
+use mettle_faults::interrupt;
 #[cfg(madsim)]
 use mettle_plans::inject::loss::Loss;
 use mettle_plans::inject::process;
@@ -76,10 +77,10 @@ pub(super) async fn run(
         | ProcessFault::LostUnsynced
         | ProcessFault::TornWrite
         | ProcessFault::LostRename => {
-            unreachable!("a power loss was injected above, or rejected by `can_do`")
+            unreachable!("a power loss was injected above, or rejected by `can_inject`")
         }
         #[cfg(not(madsim))]
-        _ => unreachable!("`can_do` rejects this fault for real processes"),
+        _ => unreachable!("`can_inject` rejects this fault for real processes"),
     }
 }
 
@@ -93,11 +94,6 @@ fn one_of(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) -
 /// Requests a graceful stop, and restarts the members after the fault's duration. Kills any that are still running.
 async fn stop(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarget) {
     let id = FaultId(planned.id);
-    let stopping = resolved.group.iter().copied().filter(|member| run.cluster.stop(*member, id));
-    let stopping: Vec<Member> = stopping.collect();
-    if stopping.is_empty() {
-        return;
-    }
     let restart = |member: Member| {
         let stopped = !run.cluster.kill(member, id);
         run.cluster.release(member, id);
@@ -105,7 +101,7 @@ async fn stop(run: &RunContext, planned: &PlannedFault, resolved: &ResolvedTarge
             expect_service(run, planned, member);
         }
     };
-    process::hold(run, planned, resolved, process::end_ns(run, planned), stopping, restart).await;
+    interrupt(run, planned, resolved, |member| run.cluster.stop(member, id), restart).await;
 }
 
 /// Counts the fault as effective once the restarted member responds to a client.
@@ -121,23 +117,16 @@ async fn freeze(
     resolved: &ResolvedTarget,
     freeze_one: impl Fn(Member) -> bool,
 ) {
-    let frozen: Vec<Member> = resolved.group.iter().copied().filter(|it| freeze_one(*it)).collect();
-    if frozen.is_empty() {
-        return;
-    }
-    let span = run.fault_begins(planned, resolved);
     let from_ns = run.environment.now_ns();
     let (leader, changes) = (run.observer.leader(), run.observer.leader_changes());
-    let led = leader.is_some_and(|leader| frozen.contains(&leader));
-    run.sleep_until(planned.at_ns + planned.duration_ns).await;
-    let to_ns = run.environment.now_ns();
-    // Count an election as an effect only if the paused member was the leader.
-    if led && run.observer.leader_changes() > changes {
-        run.ledger.effect(planned.id, Effect::Seen);
-    }
-    for member in frozen {
+    let resume = |member| {
+        // Count an election as an effect only if the paused member was the leader.
+        if leader == Some(member) && run.observer.leader_changes() > changes {
+            run.ledger.effect(planned.id, Effect::Seen);
+        }
         run.cluster.resume(member, FaultId(planned.id));
+        let to_ns = run.environment.now_ns();
         run.ledger.effect(planned.id, Effect::Missed { member, from_ns, to_ns });
-    }
-    run.fault_ends(planned, span);
+    };
+    interrupt(run, planned, resolved, freeze_one, resume).await;
 }

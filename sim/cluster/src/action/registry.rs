@@ -2,27 +2,53 @@
 
 use futures_util::future::BoxFuture;
 use mettle_plans::target::ResolvedTarget;
-use mettle_scenarios::plan::PlannedFault;
-use mettle_spec::Action;
+use mettle_spec::{Action, PlannedAction};
 
 use crate::context::RunContext;
 
 /// Performs an action on its resolved target, and returns when it is healed.
 type Handler =
-    for<'a> fn(&'a RunContext, &'a PlannedFault, &'a ResolvedTarget) -> BoxFuture<'a, ()>;
+    for<'a> fn(&'a RunContext, &'a PlannedAction, &'a ResolvedTarget) -> BoxFuture<'a, ()>;
+
+/// Keeps conflicting actions from starting until it is dropped.
+pub(super) type Turn = Box<dyn Send>;
 
 /// The code of one declared action, or of one released family.
 pub(super) struct Registration {
     pub(super) handles: fn(&Action) -> bool,
+    pub(super) scheduling: Scheduling,
     pub(super) run: Handler,
 }
 
 inventory::collect!(Registration);
 
-/// Returns the handler of an action. There is only one, so the order of linking does not matter.
-pub(super) fn handler(action: &Action) -> Handler {
-    let found = inventory::iter::<Registration>().find(|it| (it.handles)(action));
-    found.unwrap_or_else(|| panic!("this build cannot run `{}`", action.name())).run
+/// The steps before an action runs.
+pub(super) struct Scheduling {
+    /// Starts what the action needs from the beginning of the traffic. It may be called repeatedly.
+    pub(super) prepare: fn(&RunContext, &PlannedAction),
+    /// Waits until no conflicting action is in progress.
+    pub(super) admit: fn(&RunContext) -> BoxFuture<'_, Turn>,
+    /// Chooses the target and checks the action's needs, or returns the reason to skip it.
+    pub(super) resolve: fn(&RunContext, &PlannedAction) -> Result<ResolvedTarget, String>,
+}
+
+impl Scheduling {
+    /// The action may overlap with any other.
+    pub(super) const CONCURRENT: Scheduling = Scheduling {
+        prepare: |_, _| {},
+        admit: |_| Box::pin(async { Box::new(()) as Turn }),
+        resolve: super::resolve,
+    };
+}
+
+/// Returns `None` if this build cannot run the action. There is only one match, so the order of linking does not matter.
+pub(super) fn find(action: &Action) -> Option<&'static Registration> {
+    inventory::iter::<Registration>().find(|it| (it.handles)(action))
+}
+
+/// Like [`find`], for an action that the target has accepted.
+pub(super) fn of(action: &Action) -> &'static Registration {
+    find(action).unwrap_or_else(|| panic!("this build cannot run `{}`", action.name()))
 }
 
 /// Adds an action to the program: `register!(DECLARATION => function)`.
@@ -37,24 +63,30 @@ macro_rules! register {
         $(#[$cfg])?
         inventory::submit!($crate::action::registry::Registration {
             handles: |action| action.name() == $declaration.name,
+            scheduling: $crate::action::registry::Scheduling::CONCURRENT,
             run: |run, planned, resolved| Box::pin(async move {
-                let span = run.fault_begins(planned, resolved);
-                $function(run, &mettle_spec::PlannedAction::from(planned), &resolved.group).await;
-                run.fault_ends(planned, span);
+                let span = run.action_begins(planned, resolved);
+                $function(run, planned, &resolved.group).await;
+                run.action_ends(planned, span);
             }),
         });
     };
 }
 
-/// Registers the function that runs all variants of a released fault enum.
+/// Registers the function that runs all variants of a released fault enum, and optionally their [`Scheduling`].
 macro_rules! register_family {
     ($family:path => $function:path) => {
+        register_family!($family => $function, $crate::action::registry::Scheduling::CONCURRENT);
+    };
+    ($family:path => $function:path, $scheduling:expr) => {
         inventory::submit!($crate::action::registry::Registration {
             handles: |action| matches!(action.fault(), Some($family(_))),
-            run: |run, planned, resolved| {
+            scheduling: $scheduling,
+            run: |run, planned, resolved| Box::pin(async move {
+                let planned = planned.released().expect("`handles` accepted it");
                 let $family(fault) = &planned.fault else { unreachable!("`handles` accepted it") };
-                Box::pin($function(run, planned, resolved, fault))
-            },
+                $function(run, &planned, resolved, fault).await;
+            }),
         });
     };
 }
@@ -63,7 +95,7 @@ pub(super) use {register, register_family};
 
 #[cfg(test)]
 mod tests {
-    use mettle_scenarios::fault::{self, Fault};
+    use mettle_scenarios::fault;
 
     use super::*;
     use crate::target::test_plan;
@@ -77,9 +109,7 @@ mod tests {
                 test_plan(&format!("members = 5\n[[fault]]\nkind = '{}'\n{probe}", kind.word));
             let action = Action::from(&plan.faults[0].fault);
             let handlers = inventory::iter::<Registration>().filter(|it| (it.handles)(&action));
-            // The operator schedules these itself.
-            let is_maintenance = matches!(action.fault(), Some(Fault::Maintenance(_)));
-            assert_eq!(handlers.count(), usize::from(!is_maintenance), "{}", kind.word);
+            assert_eq!(handlers.count(), 1, "{}", kind.word);
         }
     }
 }

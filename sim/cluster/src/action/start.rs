@@ -1,51 +1,50 @@
 //! Lets the shared scheduler run a fault: wait for the events of a run, take a turn, and find its target.
 
 use mettle_faults::Scheduler;
-#[cfg(madsim)]
-pub(crate) use mettle_faults::begin;
 use mettle_observe::wait::RunEvent;
 use mettle_plans::inject::start::Events;
 use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::fault::Trigger;
-use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::probes;
+use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
 use tokio::sync::oneshot;
 
+use super::registry::{self, Turn};
 use crate::context::RunContext;
 
-/// Keeps maintenance actions from starting until it is dropped.
-pub(super) type Turn = Box<dyn Send>;
-
 impl Scheduler for RunContext {
+    type Planned = PlannedAction;
     type Turn = Turn;
 
-    fn missed(&self, planned: &PlannedFault) {
-        let trigger = planned.with_probe_names().trigger().map(|it| format!("`{it}`"));
-        let awaited = trigger.as_deref().unwrap_or("the previous step");
+    async fn await_start(&self, planned: PlannedAction) -> Option<PlannedAction> {
+        if let Some(at_ns) = planned.due(self).await {
+            return Some(PlannedAction { at_ns, ..planned });
+        }
+        let awaited = match planned.trigger() {
+            Some(Trigger::Probe(id)) => format!("`{}`", Trigger::Probe(probes::name(id).into())),
+            Some(trigger) => format!("`{trigger}`"),
+            None => "the previous step".to_owned(),
+        };
         let reason = format!("it was still waiting for {awaited} or its delay when its time ended");
         self.ledger.explain(planned.id, &reason);
+        None
     }
 
-    #[cfg(madsim)]
-    async fn admit(&self, planned: &PlannedFault) -> Option<Turn> {
-        let turn = super::operator::maintenance::shared_turn(self, planned).await;
-        Some(Box::new(turn))
+    async fn admit(&self, planned: &PlannedAction) -> Option<Turn> {
+        Some((registry::of(&planned.action).scheduling.admit)(self).await)
     }
 
-    #[cfg(not(madsim))]
-    async fn admit(&self, _: &PlannedFault) -> Option<Turn> {
-        Some(Box::new(()))
-    }
-
-    fn resolve(&self, planned: &PlannedFault) -> Option<ResolvedTarget> {
+    fn resolve(&self, planned: &PlannedAction) -> Option<ResolvedTarget> {
         // A fault of a client process affects no member.
         if cfg!(madsim) && planned.target.client().is_some() {
             return Some(ResolvedTarget { group: Vec::new(), rest: Vec::new(), link: false });
         }
-        super::resolve(self, planned).inspect_err(|reason| super::skip(self, planned, reason)).ok()
+        let resolved = (registry::of(&planned.action).scheduling.resolve)(self, planned);
+        resolved.inspect_err(|reason| super::skip(self, planned.id, reason)).ok()
     }
 
-    async fn inject(&self, planned: PlannedFault, resolved: ResolvedTarget, turn: Turn) {
+    async fn inject(&self, planned: PlannedAction, resolved: ResolvedTarget, turn: Turn) {
         super::inject(self.clone(), planned, resolved, turn).await;
     }
 }

@@ -9,7 +9,6 @@ use std::ops::Range;
 
 use mettle_kinds::released::RECOVERY_DRILL;
 use mettle_scenarios::fault::{DiskFault, Fault, ImageFault, ProcessFault};
-use mettle_scenarios::plan::PlannedFault;
 use mettle_spec::PlannedAction;
 #[cfg(madsim)]
 use mettle_world::member::Member;
@@ -26,12 +25,12 @@ const CATCH_UP_NS: u64 = 5_000_000_000;
 pub(super) const REPLACED_WITHIN_HEARTBEATS: u64 = 500;
 
 /// Returns whether a disk rollback or an alteration would have no witness now. `false` for all other faults.
-pub(super) fn is_missing(run: &RunContext, planned: &PlannedFault) -> bool {
-    let (before_ns, after_ns) = match planned.fault {
-        Fault::Image(ImageFault::Rollback { age_ns }) => {
+pub(super) fn is_missing(run: &RunContext, planned: &PlannedAction) -> bool {
+    let (before_ns, after_ns) = match planned.action.fault() {
+        Some(Fault::Image(ImageFault::Rollback { age_ns })) => {
             (0, age_ns + planned.duration_ns + RECONNECT_NS)
         }
-        Fault::Process(ProcessFault::AlterState { .. }) => {
+        Some(Fault::Process(ProcessFault::AlterState { .. })) => {
             (CATCH_UP_NS, REPLACED_WITHIN_HEARTBEATS * run.spec.cluster.heartbeat_ms * 1_000_000)
         }
         _ => return false,
@@ -41,19 +40,14 @@ pub(super) fn is_missing(run: &RunContext, planned: &PlannedFault) -> bool {
 
 /// Skips a power loss that would keep `group` down for `down_ns` without a witness. Returns whether it did.
 #[cfg(madsim)]
-pub(super) fn skip_unwitnessed(
-    run: &RunContext,
-    planned: &PlannedFault,
-    group: &[Member],
-    down_ns: u64,
-) -> bool {
+pub(super) fn skip_unwitnessed(run: &RunContext, id: u32, group: &[Member], down_ns: u64) -> bool {
     // Look back as well: a peer that has only just reconnected is not a witness yet.
     let is_missing = group.iter().any(|member| run.environment.disk.has_lied(*member))
-        && is_missing_within(run, planned.id, RECONNECT_NS, down_ns + RECONNECT_NS);
+        && is_missing_within(run, id, RECONNECT_NS, down_ns + RECONNECT_NS);
     if is_missing {
         // Scripts may match this released text.
         let reason = "another fault may strike those who remember what the member promised";
-        super::skip(run, planned, reason);
+        super::skip(run, id, reason);
     }
     is_missing
 }

@@ -2,7 +2,7 @@
 //!
 //! Without `cfg(madsim)` the members are real processes (see `target::real`), but the interface is the same.
 
-pub mod fault_counters;
+pub(crate) mod fault_counters;
 pub mod ledger;
 
 use std::collections::BTreeMap;
@@ -17,9 +17,8 @@ use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_platform::BoxFuture;
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
-use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::{checks, time::MILLISECOND};
-use mettle_spec::RunSpec;
+use mettle_spec::{PlannedAction, RunSpec};
 #[cfg(madsim)]
 use mettle_world::environment::Environment;
 use mettle_world::host::ClientNumber;
@@ -246,9 +245,9 @@ impl RunContext {
         }
     }
 
-    /// Records that a fault starts, and fires the triggers that wait for it.
-    pub fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> Span {
-        let (id, name) = (planned.id, planned.fault.word());
+    /// Records that an action starts, and fires the triggers that wait for it.
+    pub(crate) fn action_begins(&self, planned: &PlannedAction, resolved: &ResolvedTarget) -> Span {
+        let (id, name) = (planned.id, planned.action.name());
         let target = target_name(planned, resolved);
         self.note(Kind::Fault, format_args!("{id} {name} begins: {target}"));
         #[cfg(madsim)]
@@ -257,7 +256,7 @@ impl RunContext {
             let members = [&self.cluster.running()[..], &resolved.group].concat();
             self.ledger.count_pairs(name, &self.observer.states_of(&members), self.now_ns());
         }
-        let span = self.ledger.fired(planned, resolved, self.now_ns());
+        let span = self.ledger.begin(planned, resolved, self.now_ns());
         self.observer.happened(&RunEvent::Began(id));
         self.observer.happened(&RunEvent::Rare);
         if let Some(name) = &planned.name {
@@ -266,19 +265,19 @@ impl RunContext {
         span
     }
 
-    /// Records that a fault is healed, and fires the triggers that wait for that.
-    pub fn fault_ends(&self, planned: &PlannedFault, span: Span) {
-        let (id, name) = (planned.id, planned.fault.word());
+    /// Records that an action has ended, and fires the triggers that wait for that.
+    pub(crate) fn action_ends(&self, planned: &PlannedAction, span: Span) {
+        let (id, name) = (planned.id, planned.action.name());
         self.note(Kind::Fault, format_args!("{id} {name} ends"));
         // Operations that started on a slow disk finish late, so the exemption lasts until they complete.
-        let slow_until_ns = match planned.fault {
-            Fault::Disk(_) => self.environment.disk.effect(FaultId(id)).slow_until_ns,
+        let slow_until_ns = match planned.action.fault() {
+            Some(Fault::Disk(_)) => self.environment.disk.effect(FaultId(id)).slow_until_ns,
             _ => 0,
         };
         let now_ns = self.now_ns();
         self.ledger.healed(span, now_ns.max(slow_until_ns));
-        if let Fault::Network(NetworkFault::Reset { how: Reset::HalfOpen | Reset::Silent }) =
-            planned.fault
+        if let Some(Fault::Network(NetworkFault::Reset { how: Reset::HalfOpen | Reset::Silent })) =
+            planned.action.fault()
         {
             let silence_ns = client::notices_silence_ns(self.spec.cluster.election_ms);
             self.ledger.noticed(span, now_ns + silence_ns);

@@ -2,7 +2,7 @@
 
 use crate::client::recorder::Breach;
 use crate::context::RunContext;
-use crate::context::fault_counters::consequences;
+use crate::context::fault_counters;
 use crate::outcome::{Outcome, Violation};
 
 /// Adds what the clients and the faults have recorded. This takes the history, so count the faults' effects first.
@@ -11,7 +11,7 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
     outcome.timeline.faults = ledger.spans();
     (outcome.exemptions, outcome.strikes) = (ledger.exemptions(), ledger.strikes());
     outcome.consequences =
-        consequences(&spec.plan().faults, &|id| environment.net.effect(id), &environment.disk);
+        fault_counters::of(&spec.actions, &|id| environment.net.effect(id), &environment.disk);
     outcome.examined.extend(recorder.take_cases());
     for Breach { rule, reason, at_ns } in recorder.take_breaches() {
         outcome.violations.push(Violation { rule, reason, at_ns });

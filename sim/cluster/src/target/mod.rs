@@ -24,10 +24,9 @@ use mettle_observe::{model::Flags, observer};
 use mettle_plans::planner;
 use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::directed::DirectedTest;
-use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario};
-use mettle_spec::RunSpec;
+use mettle_spec::{PlannedAction, RunSpec};
 #[cfg(madsim)]
 use mettle_world::{environment::Environment, member::Member};
 
@@ -85,7 +84,7 @@ pub trait Target: Send + Sync + 'static {
     }
 
     /// Returns the form of a fault that applies to this server, or the reason to skip it.
-    fn adapt(&self, _spec: &RunSpec, planned: &PlannedFault) -> Result<PlannedFault, String> {
+    fn adapt(&self, _spec: &RunSpec, planned: &PlannedAction) -> Result<PlannedAction, String> {
         executable::refuse_own_faults(planned)
     }
 

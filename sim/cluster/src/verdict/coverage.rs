@@ -18,12 +18,12 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     let Finished { spec, outcome, ledger, .. } = run;
     let required = |key| spec.floor.traffic.get(key).copied().unwrap_or(0);
     let mut steps: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (planned, count) in spec.plan().faults.iter().zip(&outcome.faults) {
+    for (planned, count) in spec.actions.iter().zip(&outcome.faults) {
         // `real` is documented to run a scenario without the faults that it cannot inject.
         if outcome.is_from_outside
-            && let Err(why) = crate::target::real::can_do(planned)
+            && let Err(why) = crate::target::real::can_inject(planned)
         {
-            ledger.model().not_checked(format!("the fault `{}`: {why}", planned.fault.word()));
+            ledger.model().not_checked(format!("the fault `{}`: {why}", planned.action.name()));
             continue;
         }
         let step = (rule_of(planned.id), step_of(planned.id));
@@ -35,7 +35,7 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     });
     let steps = steps.into_iter().map(|((rule, step), repeats)| {
         let (planned, _) = repeats[0];
-        let (word, reason) = (planned.fault.word(), ledger.reason(planned.id));
+        let (word, reason) = (planned.action.name(), ledger.reason(planned.id));
         let reason =
             reason.as_deref().unwrap_or("its target never reached the state that it acts on");
         format!("step {} of [[fault]] {rule} (`{word}`) did not run: {reason}", step + 1)

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mettle_faults::{Power, crash_point, power_loss};
+use mettle_faults::{Power, crash_point, interrupt, power_loss};
 use mettle_plans::inject::loss::Loss;
 use mettle_plans::inject::process::{self, Processes as _, end_ns};
 use mettle_plans::inject::start::Events as _;
@@ -150,26 +150,19 @@ impl Run {
     async fn freeze(&self, planned: &PlannedFault, resolved: &ResolvedTarget, is_suspension: bool) {
         let (id, clocks) = (FaultId(planned.id), &self.world.clocks);
         self.had_effect(planned);
-        let mut readings = BTreeMap::new();
-        for &member in &resolved.group {
-            readings.insert(member, clocks.monotonic(Host::Member(member)));
+        let reading = |it: &Member| (*it, clocks.monotonic(Host::Member(*it)));
+        let readings: BTreeMap<_, _> = resolved.group.iter().map(reading).collect();
+        let pause = |member| {
             self.pause(member, id);
-        }
+            true
+        };
         let resume = |member| {
             if is_suspension && self.is_paused_only_by(member, planned.id) {
                 clocks.rewind(Host::Member(member), readings[&member]);
             }
             self.resume(member, id);
         };
-        process::hold(
-            self,
-            planned,
-            resolved,
-            end_ns(self, planned),
-            resolved.group.clone(),
-            resume,
-        )
-        .await;
+        interrupt(self, planned, resolved, pause, resume).await;
     }
 
     /// Stops the target, replaces the contents of its disks, and restarts it after the fault's duration.

@@ -18,7 +18,12 @@ use super::Run;
 use crate::node::Harness as _;
 
 impl Scheduler for Run {
+    type Planned = PlannedFault;
     type Turn = ();
+
+    async fn await_start(&self, planned: PlannedFault) -> Option<PlannedFault> {
+        Some(PlannedFault { at_ns: start::due(self, &planned).await?, ..planned })
+    }
 
     async fn admit(&self, _: &PlannedFault) -> Option<()> {
         (self.now_ns() < self.plan.duration_ns).then_some(())

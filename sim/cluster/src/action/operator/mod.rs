@@ -51,7 +51,7 @@ pub(super) async fn run(
 ) {
     let span = run.fault_begins(planned, resolved);
     let mut to_restore = None;
-    let mut operator = Operator::of(run, planned);
+    let mut operator = Operator::of(run, planned.id);
     let is_done = match act {
         OperatorAction::MoveLeader => operator.move_leader(resolved.group[0]).await.is_ok(),
         OperatorAction::Defragment => operator.defragment(resolved).await,
@@ -72,7 +72,7 @@ pub(super) async fn run(
         #[cfg(madsim)]
         OperatorAction::Downgrade => operator.downgrade(planned, &resolved.group).await,
         #[cfg(not(madsim))]
-        _ => unreachable!("`can_do` rejects this action for real processes"),
+        _ => unreachable!("`can_inject` rejects this action for real processes"),
     };
     if is_done {
         run.ledger.effect(planned.id, Effect::Seen);
@@ -103,9 +103,9 @@ pub(crate) struct Operator<M = RunContext> {
 
 impl Operator {
     /// Returns an operator of the run's cluster.
-    fn of(run: &RunContext, planned: &PlannedFault) -> Operator {
+    fn of(run: &RunContext, id: u32) -> Operator {
         let client = run.client_beside(ClientNumber::OPERATOR);
-        Operator { run: run.clone(), client, machines: run.clone(), fault: FaultId(planned.id) }
+        Operator { run: run.clone(), client, machines: run.clone(), fault: FaultId(id) }
     }
 
     /// Returns a second operator for the same action, whose calls may overlap with those of this one.

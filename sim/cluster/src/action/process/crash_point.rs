@@ -21,7 +21,7 @@ impl Power for RunContext {
     }
 
     fn may_lose_power(&self, planned: &PlannedFault, group: &[Member], down_ns: u64) -> bool {
-        !skip_unwitnessed(self, planned, group, down_ns)
+        !skip_unwitnessed(self, planned.id, group, down_ns)
     }
 
     fn cut_power(&self, member: Member, id: FaultId, policy: PowerLoss) -> Option<PowerLossEffect> {

@@ -63,7 +63,7 @@ pub(super) fn crash_at(
         let (id, policy) =
             (FaultId(planned.id), run.cluster.tolerated(Loss::any(run.spec.disk.unsynced).policy));
         Box::new(move |member: Member| {
-            if by == Crash::PowerLoss && skip_unwitnessed(&run, &planned, &[member], down_ns) {
+            if by == Crash::PowerLoss && skip_unwitnessed(&run, planned.id, &[member], down_ns) {
                 return;
             }
             let fenced = run.cluster.fence(member, |environment| match by {

@@ -8,21 +8,24 @@ use mettle_scenarios::fault::{
     Between, Crash, Fault, FaultImpact, Maintenance, NetworkFault, OperatorAction, ProcessFault,
     Reset,
 };
-use mettle_scenarios::plan::PlannedFault;
-use mettle_spec::Action;
+use mettle_spec::{Action, PlannedAction};
 use mettle_world::member::Member;
 
 /// Returns the exemptions of a fault that starts at `start_ns`. They last until the fault is healed.
-pub(super) fn of(planned: &PlannedFault, target: &ResolvedTarget, start_ns: u64) -> Vec<Exemption> {
+pub(super) fn of(
+    planned: &PlannedAction,
+    target: &ResolvedTarget,
+    start_ns: u64,
+) -> Vec<Exemption> {
     let exemption = |(scope, impact)| {
-        let what = format!("{} of {}", planned.fault.word(), super::target_name(planned, target));
+        let what = format!("{} of {}", planned.action.name(), super::target_name(planned, target));
         let cause = Cause { what, impact, fault: Some(planned.id) };
         Exemption { scope, interval: start_ns..u64::MAX, cause }
     };
     if planned.target.client().is_some() {
         return vec![exemption((Scope::Clients(vec![0]), Impact::Outage))];
     }
-    scopes(&Action::from(&planned.fault), target).into_iter().map(exemption).collect()
+    scopes(&planned.action, target).into_iter().map(exemption).collect()
 }
 
 /// Returns an exemption whose cause reads "`what` of `member`".

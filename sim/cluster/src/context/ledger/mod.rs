@@ -17,7 +17,7 @@ use mettle_reports::verdict::FaultCount;
 use mettle_scenarios::directed::DirectedTest;
 #[cfg(madsim)]
 use mettle_scenarios::fault::MemberState;
-use mettle_scenarios::plan::PlannedFault;
+use mettle_spec::PlannedAction;
 use mettle_world::disk::{DiskEffect, DiskHandle};
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
@@ -107,7 +107,7 @@ pub enum Effect {
 }
 
 /// Names the members or the client process that a fault hits.
-pub(crate) fn target_name(planned: &PlannedFault, resolved: &ResolvedTarget) -> String {
+pub(crate) fn target_name(planned: &PlannedAction, resolved: &ResolvedTarget) -> String {
     planned.target.client().map_or_else(|| resolved.to_string(), String::from)
 }
 
@@ -124,8 +124,13 @@ impl FaultLedger {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records that a fault fires, and opens its exemptions.
-    pub fn fired(&self, planned: &PlannedFault, resolved: &ResolvedTarget, now_ns: u64) -> Span {
+    /// Records that an action begins, and opens its exemptions.
+    pub(crate) fn begin(
+        &self,
+        planned: &PlannedAction,
+        resolved: &ResolvedTarget,
+        now_ns: u64,
+    ) -> Span {
         let mut state = self.state();
         let id = planned.id;
         state.struck.insert(id, resolved.group.clone());
@@ -136,7 +141,7 @@ impl FaultLedger {
         state.exemptions.extend(earned.map(|it| (Some(Until::Healed(place)), it)));
         state.spans.push(FaultSpan {
             id,
-            name: planned.fault.word().to_owned(),
+            name: planned.action.name().to_owned(),
             target: target_name(planned, resolved),
             start_ns: now_ns,
             end_ns: None,
@@ -367,10 +372,10 @@ impl FaultLedger {
         self.exemptions().iter().map(Into::into).collect()
     }
 
-    /// Returns the counters of each planned fault. `started` returns whether a member has read its disk since a time.
-    pub fn counts(
+    /// Returns the counters of each action. `started` returns whether a member has read its disk since a time.
+    pub(crate) fn action_counts(
         &self,
-        faults: &[PlannedFault],
+        actions: &[PlannedAction],
         history: &Recorder,
         disks: &DiskHandle,
         started: &dyn Fn(Member, u64) -> bool,
@@ -389,8 +394,8 @@ impl FaultLedger {
                 history.unanswered_between(member, from_ns, to_ns)
             }
         };
-        let count = |planned: &PlannedFault| FaultCount {
-            name: planned.fault.word().to_owned(),
+        let count = |planned: &PlannedAction| FaultCount {
+            name: planned.action.name().to_owned(),
             armed: 1,
             fired: state.spans.iter().filter(|span| span.id == planned.id).count() as u64,
             skipped: u64::from(state.skipped.contains(&planned.id)),
@@ -399,7 +404,7 @@ impl FaultLedger {
                 .get(&planned.id)
                 .map_or(0, |all| u64::from(all.iter().any(|effect| seen(planned.id, effect)))),
         };
-        faults.iter().map(count).collect()
+        actions.iter().map(count).collect()
     }
 }
 
@@ -407,6 +412,7 @@ impl FaultLedger {
 mod tests {
     use mettle_checker::history::{PutRequest, PutResponse, Request, Response};
     use mettle_scenarios::fault::{Fault, Group, ProcessFault, Target};
+    use mettle_scenarios::plan::PlannedFault;
     use mettle_world::clock::Now;
     use mettle_world::disk::DiskConfig;
     use mettle_world::stream::Streams;

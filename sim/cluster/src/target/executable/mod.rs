@@ -24,10 +24,9 @@ use mettle_observe::model::Model;
 use mettle_plans::planner;
 use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::directed::{DirectedTest, Selection};
-use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario};
-use mettle_spec::RunSpec;
+use mettle_spec::{PlannedAction, RunSpec};
 #[cfg(madsim)]
 use mettle_world::{environment::Environment, member::Member};
 
@@ -62,7 +61,11 @@ impl Programs {
         let fitted = self.fit(scenario);
         let mut plan = planner::without_quiet_period(&fitted, seed, plants, &probes::drawn());
         if scenario.swarm.is_some() {
-            plan.faults = plan.faults.iter().map(support::as_documented).collect();
+            for planned in &mut plan.faults {
+                if let Some(documented) = support::documented_form(&planned.fault, planned.target) {
+                    (planned.fault, planned.target) = documented;
+                }
+            }
         }
         if let (Some(tests), Selection::Basic | Selection::All) =
             (&mut plan.directed_tests, &scenario.directed_tests)
@@ -121,11 +124,16 @@ impl Target for Executable {
     }
 
     /// Every scenario loads, so a fault at a probe without a counterpart is skipped here.
-    fn adapt(&self, spec: &RunSpec, planned: &PlannedFault) -> Result<PlannedFault, String> {
-        if let Some(reason) = self.programs.refusal(planned.fault.kind(), spec.unrestricted) {
+    fn adapt(&self, spec: &RunSpec, planned: &PlannedAction) -> Result<PlannedAction, String> {
+        if let Some(reason) = self.programs.refusal(planned.action.kind(), spec.unrestricted) {
             return Err(reason.to_owned());
         }
-        if support::as_documented(planned) != *planned {
+        if planned
+            .action
+            .fault()
+            .and_then(|it| support::documented_form(it, planned.target))
+            .is_some()
+        {
             return Err(format!("{UNDOCUMENTED} with these options; see docs/etcd.md"));
         }
         let planned = probes::translate(planned.clone());
@@ -197,8 +205,8 @@ impl Target for Executable {
 }
 
 /// Refuses the faults that only an executable can have.
-pub(super) fn refuse_own_faults(planned: &PlannedFault) -> Result<PlannedFault, String> {
-    let is_own = Requirement::from(planned.fault.kind()).is_executable()
+pub(super) fn refuse_own_faults(planned: &PlannedAction) -> Result<PlannedAction, String> {
+    let is_own = Requirement::from(planned.action.kind()).is_executable()
         || probes::needs_executable(planned);
     if is_own { Err("it needs --server".to_owned()) } else { Ok(planned.clone()) }
 }

@@ -3,7 +3,7 @@
 
 use mettle_scenarios::fault::executable::{KERNEL_PROBES, is_probe};
 use mettle_scenarios::fault::{Fault, MemberState, ProcessFault, Task, Trigger};
-use mettle_scenarios::plan::PlannedFault;
+use mettle_spec::{Action, PlannedAction};
 
 /// Only `(*WAL).sync` calls this, after it has flushed its buffer to the file.
 const WAL_WRITTEN: &str = "fn:fileutil.Fdatasync";
@@ -58,13 +58,14 @@ fn of_state(state: MemberState) -> Option<&'static str> {
 }
 
 /// Makes a fault wait for the counterparts of its probes and states.
-pub(crate) fn translate(mut planned: PlannedFault) -> PlannedFault {
+pub(crate) fn translate(mut planned: PlannedAction) -> PlannedAction {
     let rename = |probe: &mut String| {
         if let Some((_, function)) = COUNTERPARTS.iter().find(|(name, _)| name == probe) {
             (*function).clone_into(probe);
         }
     };
-    if let Fault::Process(ProcessFault::CrashAt { probe, .. }) = &mut planned.fault {
+    if let Action::Fault(Fault::Process(ProcessFault::CrashAt { probe, .. })) = &mut planned.action
+    {
         rename(probe);
     }
     if let Some(trigger) = planned.start.as_mut().and_then(|it| it.after.as_mut()) {
@@ -82,19 +83,20 @@ pub(crate) fn translate(mut planned: PlannedFault) -> PlannedFault {
 }
 
 /// Returns the probes that a fault names.
-fn named(planned: &PlannedFault) -> impl Iterator<Item = &str> {
-    planned.fault.probe().into_iter().chain(planned.trigger().and_then(Trigger::probe))
+fn named(planned: &PlannedAction) -> impl Iterator<Item = &str> {
+    let own = planned.action.fault().and_then(Fault::probe);
+    own.into_iter().chain(planned.trigger().and_then(Trigger::probe))
 }
 
 /// Returns whether a fault names a probe that only an executable has.
-pub(crate) fn needs_executable(planned: &PlannedFault) -> bool {
+pub(crate) fn needs_executable(planned: &PlannedAction) -> bool {
     named(planned).any(is_probe)
 }
 
 /// Returns the probes that an executable needs for a translated fault.
-pub(crate) fn needed(planned: &PlannedFault) -> impl Iterator<Item = &str> {
-    let stalled = match planned.fault {
-        Fault::Process(ProcessFault::StallTask { task, .. }) => Some(of_task(task)),
+pub(crate) fn needed(planned: &PlannedAction) -> impl Iterator<Item = &str> {
+    let stalled = match planned.action {
+        Action::Fault(Fault::Process(ProcessFault::StallTask { task, .. })) => Some(of_task(task)),
         _ => None,
     };
     named(planned).chain(stalled)

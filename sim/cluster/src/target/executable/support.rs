@@ -5,7 +5,6 @@ use mettle_scenarios::Scenario;
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::fault::{self, Fault, Group, Kind, Maintenance, Target};
 use mettle_scenarios::number::Number;
-use mettle_scenarios::plan::PlannedFault;
 use mettle_spec::RunSpec;
 
 use super::Programs;
@@ -79,20 +78,19 @@ impl Programs {
     }
 }
 
-/// Returns an action in the form that etcd's manual gives it. A disaster recovery stops every old member.
-pub(crate) fn as_documented(planned: &PlannedFault) -> PlannedFault {
-    let mut planned = planned.clone();
-    match &mut planned.fault {
-        Fault::Maintenance(Maintenance::SaveBackup { offline }) => *offline = false,
-        Fault::Maintenance(Maintenance::RestoreBackup { .. }) => {
-            planned.target = Target::Group(Group::All);
+/// Returns a maintenance action in the form that etcd's manual gives it, if that differs. A disaster recovery stops
+/// every old member.
+pub(crate) fn documented_form(fault: &Fault, target: Target) -> Option<(Fault, Target)> {
+    let &Fault::Maintenance(action) = fault else { return None };
+    let documented = match action {
+        Maintenance::SaveBackup { .. } => (Maintenance::SaveBackup { offline: false }, target),
+        Maintenance::RestoreBackup { .. } => (action, Target::Group(Group::All)),
+        Maintenance::ForceNewCluster { .. } => {
+            (Maintenance::ForceNewCluster { keep_flag: false, stop_others: true }, target)
         }
-        Fault::Maintenance(Maintenance::ForceNewCluster { keep_flag, stop_others }) => {
-            (*keep_flag, *stop_others) = (false, true);
-        }
-        _ => {}
-    }
-    planned
+        _ => return None,
+    };
+    (documented != (action, target)).then_some((Fault::Maintenance(documented.0), documented.1))
 }
 
 /// Rejects a plan that cannot run on an executable at all.

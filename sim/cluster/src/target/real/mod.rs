@@ -8,7 +8,7 @@
 //! - `Observer` tracks the leader from `Status` responses.
 //!
 //! Members listen on loopback. Peer traffic goes through a proxy that cuts, delays and resets connections according to
-//! the plan, so no Linux capability is needed. [`can_do`] rejects the faults that only the simulator can inject.
+//! the plan, so no Linux capability is needed. `can_inject` rejects the faults that only the simulator can inject.
 //!
 //! **Invariant:** no member outlives the run, because the kernel kills the members when the harness process exits.
 
@@ -49,4 +49,4 @@ pub use self::{
 pub use orphans::end_with_parent;
 pub use servers::RealServers;
 pub use settings::{Address, Allowed, Endpoints, Real, Servers};
-pub use supported_faults::can_do;
+pub(crate) use supported_faults::can_inject;

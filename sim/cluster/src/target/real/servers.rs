@@ -2,10 +2,9 @@
 
 use mettle_observe::model::Model;
 use mettle_platform::{BoxFuture, Platform};
-use mettle_scenarios::plan::PlannedFault;
-use mettle_spec::RunSpec;
+use mettle_spec::{PlannedAction, RunSpec};
 
-use super::{Real, Servers, can_do};
+use super::{Real, Servers, can_inject};
 use crate::target::{Boot, Capabilities, Ended, Process, Scope, Target, Tools};
 #[cfg(not(madsim))]
 use {
@@ -60,8 +59,8 @@ impl Target for RealServers {
         if self.settings.promises { Scope::All } else { Scope::Etcd }
     }
 
-    fn adapt(&self, _: &RunSpec, planned: &PlannedFault) -> Result<PlannedFault, String> {
-        can_do(planned).map(|()| planned.clone()).map_err(str::to_owned)
+    fn adapt(&self, _: &RunSpec, planned: &PlannedAction) -> Result<PlannedAction, String> {
+        can_inject(planned).map(|()| planned.clone()).map_err(str::to_owned)
     }
 
     #[cfg(not(madsim))]

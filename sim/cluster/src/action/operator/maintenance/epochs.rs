@@ -50,7 +50,9 @@ pub(super) async fn advance(run: RunContext, client: Client, markers: Arc<Marker
         let from_ns = run.environment.now_ns();
         let is_idle =
             || !model.is_any_impaired(&[Impairment::Maintained], from_ns) && !markers.is_stopped();
-        if let Ok(Some(maintainer)) = super::maintainer(&run).try_read().as_deref() {
+        if super::turns(&run).try_read().is_ok()
+            && let Some(maintainer) = &*super::maintainer(&run)
+        {
             maintainer.check_displaced();
         }
         // A fault can hold back a change that has timed out.

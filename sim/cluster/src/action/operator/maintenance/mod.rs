@@ -21,12 +21,14 @@ use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_scenarios::fault::{Fault, Group, Maintenance, Target};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
+use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
-use tokio::sync::{OwnedRwLockReadGuard, RwLock};
+use tokio::sync::{Mutex, OwnedMutexGuard, RwLock};
 
 use super::Operator;
-use crate::action::{needs, skip, start, struck};
+use crate::action::needs;
+use crate::action::registry::{Scheduling, Turn};
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 use crate::outcome::{Convergence, Outcome};
@@ -59,62 +61,72 @@ struct Maintainer {
     forced: BTreeSet<Member>,
 }
 
-/// The lock that a maintenance action holds alone, and that the operator's other actions share.
-fn maintainer(run: &RunContext) -> Arc<RwLock<Option<Maintainer>>> {
-    run.model().shared(RwLock::default)
+/// A maintenance action runs alone.
+pub(in crate::action) const EXCLUSIVE: Scheduling = Scheduling {
+    prepare,
+    admit: |run| {
+        Box::pin(async move {
+            // Yield first, so that the follow-up steps of an action at time 0 are already waiting when it ends.
+            run.sleep(Duration::from_millis(1)).await;
+            Box::new(turns(run).write_owned().await) as Turn
+        })
+    },
+    resolve: |run, planned| maintainer(run).as_ref().expect("it is prepared").resolve(planned),
+};
+
+/// The operator's other actions may overlap, but not with a maintenance action.
+pub(in crate::action) const SHARED: Scheduling = Scheduling {
+    admit: |run| Box::pin(async move { Box::new(turns(run).read_owned().await) as Turn }),
+    ..Scheduling::CONCURRENT
+};
+
+/// Distinguishes the lock on the operator's turns from the run's other shared values.
+struct Turns;
+
+fn turns(run: &RunContext) -> Arc<RwLock<Turns>> {
+    run.model().shared(|| RwLock::new(Turns))
 }
 
-/// Makes an operator's call wait for a maintenance action, and the next one wait for the call.
-pub(in crate::action) async fn shared_turn(
-    run: &RunContext,
-    planned: &PlannedFault,
-) -> Option<OwnedRwLockReadGuard<impl Send + Sync + use<>>> {
-    let Fault::Operator(_) = planned.fault else { return None };
-    Some(maintainer(run).read_owned().await)
+/// Panics if another task is performing a maintenance action.
+fn maintainer(run: &RunContext) -> OwnedMutexGuard<Option<Maintainer>> {
+    run.model().shared(Mutex::default).try_lock_owned().expect("maintenance actions take turns")
 }
 
-/// Starts the marker clients, which a maintenance action needs from the beginning of the traffic.
-pub(in crate::action) fn prepare(run: &RunContext, planned: &PlannedFault) {
-    if matches!(planned.fault, Fault::Maintenance(_))
-        && let Ok(mut maintainer) = maintainer(run).try_write()
+/// Starts the marker clients, unless an earlier action has.
+fn prepare(run: &RunContext, planned: &PlannedAction) {
+    if let Ok(mut maintainer) = run.model().shared(Mutex::<Option<Maintainer>>::default).try_lock()
     {
         maintainer.get_or_insert_with(|| Maintainer::new(run, planned));
     }
 }
 
-pub(in crate::action) async fn run(run: RunContext, planned: PlannedFault, action: Maintenance) {
-    prepare(&run, &planned);
-    let Some(planned) = start::begin(&run, planned).await else { return };
-    // Yield first, so that the follow-up steps of an action at time 0 are already waiting when it ends.
-    run.sleep(Duration::from_millis(1)).await;
-    let mut turn = maintainer(&run).write_owned().await;
-    let maintainer = turn.get_or_insert_with(|| Maintainer::new(&run, &planned));
-    if run.environment.streams.has_forked(maintainer.now_ns()) {
-        return;
-    }
-    let resolved = match maintainer.resolve(&planned, action) {
-        Ok(resolved) => resolved,
-        Err(reason) => return skip(&run, &planned, &reason),
-    };
-    let span = run.fault_begins(&planned, &resolved);
+pub(in crate::action) async fn run(
+    run: &RunContext,
+    planned: &PlannedFault,
+    resolved: &ResolvedTarget,
+    action: &Maintenance,
+) {
+    let mut maintainer = maintainer(run);
+    let maintainer = maintainer.as_mut().expect("it is prepared");
+    let span = run.fault_begins(planned, resolved);
     (maintainer.operator.fault, maintainer.duration_ns) =
         (FaultId(planned.id), planned.duration_ns);
     if maintainer.markers.has_doubts() {
         // The action may reach either history.
-        maintainer.markers.doubt(&run);
+        maintainer.markers.doubt(run);
     }
-    if maintainer.perform(action, &resolved.group).await {
+    if maintainer.perform(*action, &resolved.group).await {
         run.ledger.effect(planned.id, Effect::Seen);
     }
-    run.fault_ends(&planned, span);
+    run.fault_ends(planned, span);
 }
 
 impl Maintainer {
-    fn new(run: &RunContext, first: &PlannedFault) -> Maintainer {
+    fn new(run: &RunContext, first: &PlannedAction) -> Maintainer {
         let (copies, backup, removed, removals_ns, forced) = Default::default();
         Maintainer {
             run: run.clone(),
-            operator: Operator::of(run, first),
+            operator: Operator::of(run, first.id),
             markers: Markers::start(run),
             duration_ns: first.duration_ns,
             token: run.model().machine(Member::first()).flags.token,
@@ -151,12 +163,11 @@ impl Maintainer {
     }
 
     /// Returns the machines that an action applies to, or the reason to skip it.
-    fn resolve(
-        &self,
-        planned: &PlannedFault,
-        action: Maintenance,
-    ) -> Result<ResolvedTarget, String> {
+    fn resolve(&self, planned: &PlannedAction) -> Result<ResolvedTarget, String> {
         use Maintenance as M;
+        let Some(Fault::Maintenance(action)) = planned.action.fault() else {
+            unreachable!("only maintenance is registered with this scheduling")
+        };
         let (run, model) = (&self.run, self.run.model());
         if self.now_ns() >= run.spec.duration_ns {
             return Err("earlier actions took until the end of the traffic".to_owned());
@@ -181,7 +192,7 @@ impl Maintainer {
             }
             _ => {}
         }
-        let view = ClusterView { running: fitting, struck: struck(run, planned), ..run.view() };
+        let view = ClusterView { running: fitting, struck: planned.involved(run), ..run.view() };
         let mut group = view
             .resolve(planned.id, target)
             .ok_or_else(|| format!("{}: no such machine is {what}", planned.target))?
@@ -220,8 +231,9 @@ impl Maintainer {
 
 /// Runs the operator's final checks, and leaves one cluster for the converge phase. Returns the result if there is none.
 pub(crate) async fn conclude(run: &RunContext) -> Option<Convergence> {
-    let mut turn = maintainer(run).write_owned().await;
-    let maintainer = turn.as_mut()?;
+    let _turn = turns(run).write_owned().await;
+    let mut maintainer = maintainer(run);
+    let maintainer = maintainer.as_mut()?;
     maintainer.markers.stop();
     let result = Box::pin(maintainer.conclude()).await.err();
     for member in run.model().members() {
