@@ -1,5 +1,6 @@
 //! Runs the nightly sweep: one `sweep` command over fresh seeds of every swarm scenario, until the time limit.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Stdio;
 
@@ -30,15 +31,10 @@ struct Summary {
     peak_mb: f64,
     groups: Vec<Group>,
     coverage: Coverage,
-    faults: Vec<Fault>,
-    faults_without_effect: Vec<String>,
+    /// Only the simulator links every action, so it makes this list.
+    faults_never_fired: BTreeSet<String>,
+    faults_without_effect: BTreeSet<String>,
     unreached: Unreached,
-}
-
-#[derive(Deserialize)]
-struct Fault {
-    name: String,
-    fired: u64,
 }
 
 /// Runs the sweep and records its result. If the run is killed, `merge` can summarise the checkpoint file.
@@ -71,16 +67,9 @@ pub(super) fn sweep(
 }
 
 fn record(summary: Summary, nightly: &mut NightlyRun) {
-    let has_fired = |name: &&str| summary.faults.iter().any(|it| it.name == *name && it.fired > 0);
     let unreached = Unreached {
-        faults: mettle_scenarios::fault::words()
-            .into_iter()
-            .filter(|name| {
-                !has_fired(name) && !mettle_scenarios::fault::executable::FAULTS.contains(name)
-            })
-            .map(Into::into)
-            .collect(),
-        faults_without_effect: summary.faults_without_effect.into_iter().collect(),
+        faults: summary.faults_never_fired,
+        faults_without_effect: summary.faults_without_effect,
         ..summary.unreached
     };
     let (first, end) = summary.seeds.split_once("..").unwrap_or_default();
@@ -129,13 +118,12 @@ mod tests {
             "runs": 10, "seeds": "100..106", "repeated": 1, "pass": 5, "unknown": 1, "ok_operations": 9,
             "runs_per_core_hour": 3600.0, "sim_seconds_per_cpu_second": 2.0, "peak_mb": 1.0,
             "groups": [{ "title": "", "count": 4, "messages": [failure] }], "coverage": {},
-            "faults": [{ "name": "kill", "fired": 3 }], "faults_without_effect": ["kill"], "unreached": {},
+            "faults_never_fired": ["added_action"], "faults_without_effect": ["kill"], "unreached": {},
         });
         let mut nightly = NightlyRun { shard: Some("1/2".to_owned()), ..NightlyRun::default() };
         record(serde_json::from_value(summary).unwrap(), &mut nightly);
         assert_eq!((nightly.first_seed, nightly.sweep.seeds, nightly.sweep.failed), (100, 3, 4));
-        let faults = &nightly.sweep.unreached.faults;
-        assert!(faults.contains("pause") && !faults.contains("kill"));
+        assert_eq!(Vec::from_iter(&nightly.sweep.unreached.faults), ["added_action"]);
         let [group] = &nightly.groups[..] else { panic!("{:?}", nightly.groups) };
         assert_eq!(
             (&*group.checker, group.count, group.report.as_deref()),

@@ -7,8 +7,10 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use mettle_checker::build::Build;
+use mettle_kinds::Requirement;
 use mettle_reports::sweep::Coverage;
 use mettle_reports::verdict::{FaultCount, Status, Verdict};
+use mettle_scenarios::fault;
 use mettle_sweep::{Junit, Outcome, RunRecord};
 
 use super::buckets::{Buckets, Kind, Placement, ShrinkOutcome};
@@ -176,6 +178,13 @@ impl Tally {
             .collect()
     }
 
+    fn never_fired(&self) -> Vec<&'static str> {
+        let kinds = fault::all().map(|(_, kind)| kind);
+        let kinds = kinds.filter(|kind| !Requirement::from(*kind).is_executable());
+        let has_fired = |name: &str| self.faults.get(name).is_some_and(|it| it.fired > 0);
+        kinds.map(|kind| kind.word).filter(|name| !has_fired(name)).collect()
+    }
+
     pub(super) fn unreached(&self) -> Unreached {
         Unreached::of(&self.probes, &self.examined, &self.seen)
     }
@@ -235,6 +244,7 @@ impl Tally {
             peak_mb: self.peak_mb,
             faults: self.faults.values().cloned().collect(),
             faults_without_effect: self.without_effect(),
+            faults_never_fired: self.never_fired(),
             probes: self.probes.clone(),
             examined: self.examined.clone(),
             seen: self.seen.clone(),

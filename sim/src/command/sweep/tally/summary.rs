@@ -42,6 +42,8 @@ pub(in super::super) struct Summary {
     pub(super) peak_mb: f64,
     pub(super) faults: Vec<FaultCount>,
     pub(super) faults_without_effect: Vec<String>,
+    /// The kinds of fault that never fired, except those that need an executable.
+    pub(super) faults_never_fired: Vec<&'static str>,
     pub(super) probes: BTreeMap<String, u64>,
     /// Number of cases that each check examined.
     pub(super) examined: BTreeMap<String, u64>,

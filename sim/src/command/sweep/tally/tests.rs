@@ -181,6 +181,8 @@ fn a_fault_without_effect_in_a_whole_sweep_is_an_error() {
         tally.add(&judged(Status::Pass, 0));
     }
     assert_eq!(tally.summary().faults_without_effect, ["kill"]);
+    let is_listed = |name| tally.summary().faults_never_fired.contains(&name);
+    assert_eq!(["kill", "pause", "freeze_thread"].map(is_listed), [false, true, false]);
     assert_eq!(tally.exit_code(), EXIT_HARNESS);
 }
 
