@@ -84,6 +84,7 @@ pub(super) struct RivalSearch<'a> {
     /// The members according to the WAL at startup. After a crash, `applied` lags until the WAL is replayed.
     pub(super) logged: &'a Members,
     pub(super) lineage: &'a Lineage,
+    pub(super) has_data: bool,
 }
 
 impl RivalSearch<'_> {
@@ -92,9 +93,11 @@ impl RivalSearch<'_> {
         let Identity { cluster_id, member_id } = caller.identity;
         let lists = [self.applied, self.logged];
         if cluster_id != self.identity.cluster_id {
-            // Flags that list only this member yield a different cluster id. After a restore or a membership change,
-            // the difference is deliberate.
-            return !self.lineage.is_restored() && lists.iter().all(|it| it.known.is_empty());
+            // Flags that list only this member yield a different cluster id. After a write, a restore or a
+            // membership change, the directory keeps its own.
+            return !self.has_data
+                && !self.lineage.is_restored()
+                && lists.iter().all(|it| it.known.is_empty());
         }
         let theirs =
             caller.history.as_ref().map(|history| history.lineage.clone()).unwrap_or_default();
@@ -231,6 +234,7 @@ pub(super) async fn watch(handle: Handle, callers: Callers, logged: Members) -> 
             applied: &cluster.members,
             logged: &logged,
             lineage,
+            has_data: handle.store().has_data(),
         };
         let voters = report.members.iter().filter(|member| !member.is_learner);
         let is_alone = voters.map(|member| member.id).eq([identity.member_id]);

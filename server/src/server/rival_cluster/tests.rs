@@ -31,7 +31,13 @@ async fn former_peers_are_recognized_through_a_member_that_they_added() {
             applied,
             logged,
             lineage: &Lineage::default(),
+            has_data: true,
         };
+        let other = Caller { identity: Identity { cluster_id: 8, member_id: 4 }, ..added.clone() };
+        let unchanged =
+            RivalSearch { applied: &Members::default(), logged: &Members::default(), ..search };
+        assert!(!unchanged.is_stranger(&other));
+        assert!(RivalSearch { has_data: false, ..unchanged }.is_stranger(&other));
         let states = |ids: [NodeId; 3]| {
             let roster = Roster { cluster_id: 7, members: ids.map(member).into() };
             [true, false].map(|has_leader| search.state_of(&added, &roster, has_leader))

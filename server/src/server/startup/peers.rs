@@ -111,6 +111,7 @@ impl Startup<'_> {
             applied: &cluster.members,
             logged: &known.logged,
             lineage: &local.history.lineage,
+            has_data: local.has_data,
         };
         // Two clusters may list the same member. Switch again only to one with a leader, to avoid flapping.
         let is_better = |rival: &Rival| {
