@@ -71,6 +71,8 @@ pub(super) struct PeerResponses {
     /// The peers that have run since this member was added, and have never seen it start.
     pub(super) awaited_by: BTreeSet<NodeId>,
     pub(super) rival: Option<RivalState>,
+    /// A peer with this cluster id has a leader, whether or not it still lists this member.
+    pub(super) has_leader: bool,
 }
 
 /// The state of another cluster that has connected to this member and lists it.
@@ -249,7 +251,10 @@ fn force(local: &Local, heard: &PeerResponses) -> Decision {
             "the WAL is missing or damaged. Use the flag on another member, or save this member's data with `mettled \
              snapshot save --salvage` and restore that",
         )
-    } else if running >= local.quorum() || heard.rival.is_some_and(RivalState::has_leader) {
+    } else if running >= local.quorum()
+        || heard.has_leader
+        || heard.rival.is_some_and(RivalState::has_leader)
+    {
         Decision::NotForced(
             "the other members are running and have a quorum, so there would be two clusters. Stop them first, or \
              start without the flag",

@@ -106,6 +106,8 @@ fn force_is_refused_beside_a_running_quorum_and_without_a_log() {
         let refused = decided(&forced(stored), &[running.clone(), running.clone()], None);
         assert!(matches!(refused, Decision::NotForced(_)));
     }
+    let led = PeerResponses { has_leader: true, ..PeerResponses::default() };
+    assert!(matches!(decide(&forced(Stored::Intact), Some(&led)), Decision::NotForced(_)));
     assert!(matches!(decided(&forced(Stored::Lost), &[], None), Decision::NotForced(_)));
 }
 

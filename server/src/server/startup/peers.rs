@@ -65,6 +65,14 @@ impl Startup<'_> {
             heard.awaited_by.extend(reply.is_awaited.then_some(from));
             responses.insert(from, (reply.status, reply.report));
         }
+        if local.is_forced {
+            // A peer that has removed this member sends no report, but still answers this request.
+            let asked = peers.values().map(|addr| peer::query_members(self.platform, *addr));
+            heard.has_leader =
+                join_all(asked).await.into_iter().flatten().any(|(roster, has_leader)| {
+                    has_leader && roster.cluster_id == identity.cluster_id
+                });
+        }
         let should_refresh = matches!(local.stored, Stored::Empty | Stored::Lost | Stored::OldCopy);
         let should_refresh =
             if planted!("wiped_member_asks_known_only") { false } else { should_refresh };
