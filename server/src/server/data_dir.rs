@@ -88,6 +88,10 @@ impl DataDir {
         self.names.iter().any(|name| name == STATE_FILE)
     }
 
+    pub(super) async fn has_files(&self) -> Result<bool, Fatal> {
+        Ok(self.has_state() || !self.log_paths().await?.is_empty())
+    }
+
     /// Durably creates the marker files, in order.
     pub(super) async fn mark(&mut self, markers: &[Marker]) -> Result<(), Fatal> {
         for name in markers.iter().map(|marker| marker.file()) {

@@ -118,7 +118,7 @@ impl<'a> Repair<'a> {
         self.others = others(&*self.platform.net, members, self.identity.member_id);
     }
 
-    /// Repairs the store, given an intact WAL. If its digest `differs` from the quorum's, the old store is set aside.
+    /// Repairs the store, given an intact WAL. A store whose digest `differs` from the quorum's is never kept.
     /// If `is_alone`, no peer is used.
     pub(super) async fn state(
         &mut self,
@@ -133,7 +133,7 @@ impl<'a> Repair<'a> {
             return Ok(RepairMethod::StateKept);
         }
         if start == 0 {
-            if differs {
+            if dir.has_state() {
                 dir.set_aside(false).await?;
             }
             dir.remove_state().await?;
@@ -202,7 +202,7 @@ impl<'a> Repair<'a> {
             };
             if self.fetch(BootId::default(), to, addr, is_acceptable).await?.is_some() {
                 self.close_own().await;
-                if differs {
+                if dir.has_state() {
                     dir.set_aside(false).await?;
                 }
                 self.put_in_place().await?;
@@ -250,14 +250,14 @@ impl<'a> Repair<'a> {
         rejoining: &Rejoining,
         old: Option<History>,
     ) -> Result<(), Fatal> {
-        let old = old.or_else(|| self.own.as_deref().map(history_of));
         self.close_own().await;
         // After a crash from here on, neither the old WAL nor the partial new one may be opened.
         dir.mark(&[Marker::LogDamaged, Marker::LogLost]).await?;
         let is_included = |old: History| {
             !old.is_forked_from(&new) && !new.overrules(&old) && old.committed <= new.committed
         };
-        if dir.has(Marker::StateDiffers) || !old.is_none_or(is_included) {
+        if dir.has(Marker::StateDiffers) || !old.is_some_and(is_included) && dir.has_files().await?
+        {
             dir.set_aside(true).await?;
         }
         self.put_in_place().await?;
@@ -347,7 +347,7 @@ mod tests {
         let life = BootId { incarnation: 7, boot: 1 };
         let rejoining = Rejoining { life, ..Rejoining::new() };
         for (case, old, marker, is_kept) in [
-            ("unreadable", None, Marker::LogUnread, false),
+            ("unreadable", None, Marker::LogUnread, true),
             ("behind", Some(history_with(&[root], 40)), Marker::LogLost, false),
             ("equal", Some(new.clone()), Marker::LogLost, false),
             ("ahead", Some(history_with(&[root, later], 91)), Marker::LogLost, true),
