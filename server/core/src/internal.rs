@@ -12,7 +12,9 @@ use bytes::Bytes;
 use mettle_platform::BoxFuture;
 use tokio::sync::mpsc;
 
-use crate::command::{AuthError, Command, KeyRange, Lineage, MemberChange, TxnResponse};
+use crate::command::{
+    AuthError, Command, KeyRange, Lineage, MemberChange, MemberRecord, TxnResponse,
+};
 use crate::config::{Config, ConfigError};
 use crate::consensus::types::{NodeId, SnapshotMark};
 use crate::consensus::{Core, KindRules, MemberKind};
@@ -135,6 +137,7 @@ expose! {
             inbox: &mpsc::Sender<Event>,
             spawn: Spawn
         ) -> Peers = Peers::greeting(own, platform, peers, settings, inbox, spawn);
+        fn follow_members(self: &Self, members: &[MemberRecord]);
     }
     RepairsInternals for Repairs {
         fn found(self: &Self, means: RepairMethod, since: Instant);

@@ -95,6 +95,7 @@ impl Running {
         let listed = components.members.iter().find(|it| it.id == identity.member_id);
         let settings = connection_settings(&config, &traffic, listed);
         let peers = Peers::connect(own, &platform, &others, settings, &inbox, Arc::new(spawn));
+        peers.follow_members(&components.members);
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
         let (queues, space) = ((writer_jobs, inbox.clone()), ballast.clone());

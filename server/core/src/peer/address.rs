@@ -1,14 +1,18 @@
-//! Chooses the address for a peer: the one in the member list, or the one that the peer advertises.
+//! Chooses the address for a peer: each one in the member list in turn, and then the one that the peer advertises.
 //!
-//! The two differ while a member changes address. The member list is updated first, and the member listens on its old
+//! These differ while a member changes address. The member list is updated first, and the member listens on its old
 //! address until an operator restarts it. A peer that was down learns of the change last. Each member therefore
 //! advertises its URL at the start of every stream. Its flags may be stale, so that URL is tried only if the listed
-//! address has failed, the peer is connected, and both addresses use TLS or neither does (`docs/design/raft.md`).
+//! addresses have failed, the peer is connected, and both it and the first use TLS or neither does
+//! (`docs/design/raft.md`).
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use tonic::Status;
 
 use super::traffic::PeerCounters;
+use crate::command::MemberRecord;
 use crate::config::{host, is_secure, peer_addr, place};
 use crate::platform::Net;
 use crate::{planted, probe};
@@ -29,37 +33,88 @@ pub fn reach(net: &dyn Net, urls: &[String]) -> Option<SocketAddr> {
     Some(addr)
 }
 
+/// Like [`reach`], for all URLs of `member`. Returns at least one address. If the first URL uses TLS, those without
+/// it are left out, so that blocking a port cannot downgrade the traffic.
+pub(crate) fn reach_all(net: &dyn Net, member: &MemberRecord) -> Vec<SocketAddr> {
+    let urls = &member.peer_urls;
+    let mut all = vec![reach(net, urls).unwrap_or(member.peer_addr)];
+    for url in urls.iter().skip(1).filter(|url| is_secure(url) || !is_secure(&urls[0])) {
+        // Registering an address again could change whether it uses TLS.
+        if peer_addr(url).is_ok_and(|addr| !all.contains(&addr)) {
+            all.extend(reach(net, std::slice::from_ref(url)));
+        }
+    }
+    all
+}
+
+/// Sends a request to one address after the other until it succeeds. Otherwise returns the first error.
+pub(crate) async fn ask_in_turn<T, F: Future<Output = Result<T, Status>>>(
+    addrs: Vec<SocketAddr>,
+    ask: impl Fn(SocketAddr) -> F,
+) -> Result<T, Status> {
+    let mut first = None;
+    for addr in addrs {
+        match ask(addr).await {
+            Ok(response) => return Ok(response),
+            Err(status) => first = first.or(Some(status)),
+        }
+    }
+    Err(first.unwrap_or_else(|| Status::not_found("no such member")))
+}
+
 /// The address of one peer, shared by all connections to that peer.
 pub(super) struct PeerAddress {
-    listed: SocketAddr,
-    tried: Mutex<SocketAddr>,
+    choice: Mutex<Choice>,
     counts: Arc<PeerCounters>,
 }
 
+struct Choice {
+    /// The addresses from the member list; never empty.
+    listed: Vec<SocketAddr>,
+    tried: SocketAddr,
+}
+
 impl PeerAddress {
-    /// Starts with the address from the member list.
-    pub(super) fn new(listed: SocketAddr, counts: Arc<PeerCounters>) -> PeerAddress {
-        PeerAddress { listed, tried: Mutex::new(listed), counts }
+    /// Starts with the first of the addresses from the member list.
+    pub(super) fn new(listed: Vec<SocketAddr>, counts: Arc<PeerCounters>) -> PeerAddress {
+        PeerAddress { choice: Mutex::new(Choice { tried: listed[0], listed }), counts }
     }
 
-    /// Returns the address from the member list.
-    pub(super) fn listed(&self) -> SocketAddr {
-        self.listed
+    fn choice(&self) -> MutexGuard<'_, Choice> {
+        self.choice.lock().expect("lock poisoned")
+    }
+
+    /// Takes over `listed` if it only appends addresses. Otherwise returns `false`: the connections must be replaced.
+    pub(super) fn extend_to(&self, listed: &[SocketAddr]) -> bool {
+        let mut choice = self.choice();
+        let extends = listed.starts_with(&choice.listed);
+        if extends {
+            choice.listed = listed.to_vec();
+        }
+        extends
     }
 
     /// Returns the address for the next connection.
     pub(super) fn now(&self) -> SocketAddr {
-        *self.tried.lock().expect("lock poisoned")
+        self.choice().tried
     }
 
-    /// Switches to the other address, if any, after a stream has ended. If the stream stayed up for a while
-    /// (`has_held`), the listed address is tried next.
-    pub(super) fn missed(&self, net: &dyn Net, has_held: bool) {
+    /// Returns the addresses for a single request: the current one, and then the others if several are listed.
+    pub(super) fn candidates(&self) -> Vec<SocketAddr> {
+        let Choice { listed, tried } = &*self.choice();
+        let rest = listed.iter().filter(|addr| listed.len() > 1 && *addr != tried);
+        std::iter::once(tried).chain(rest).copied().collect()
+    }
+
+    /// Switches to the next address, if any, after a stream has ended. If the stream stayed up for a while
+    /// (`has_held`), the advertised URL is skipped. Returns whether the next is a further listed address.
+    pub(super) fn missed(&self, net: &dyn Net, has_held: bool) -> bool {
         // Planted bugs: never try the advertised URL. Finding the member there would mask `foreign_disk_accepted`.
         if planted!("peer_address_not_updated", "foreign_disk_accepted") {
-            return;
+            return false;
         }
-        self.turn(has_held, net.is_secure(self.listed), |url| reach(net, &[url]));
+        let first = self.choice().listed[0];
+        self.turn(has_held, net.is_secure(first), |url| reach(net, &[url]))
     }
 
     fn turn(
@@ -67,14 +122,20 @@ impl PeerAddress {
         has_held: bool,
         is_encrypted: bool,
         reach: impl FnOnce(String) -> Option<SocketAddr>,
-    ) {
-        let mut tried = self.tried.lock().expect("lock poisoned");
-        let is_due = *tried == self.listed && !has_held;
+    ) -> bool {
+        let Choice { listed, tried } = &mut *self.choice();
+        let position = listed.iter().position(|addr| *addr == *tried);
+        if let Some(further) = position.and_then(|at| listed.get(at + 1)) {
+            *tried = *further;
+            return true;
+        }
+        let is_due = position.is_some() && !has_held;
         let said = self.counts.own_url().filter(|url| is_due && is_secure(url) == is_encrypted);
-        *tried = said.and_then(reach).unwrap_or(self.listed);
-        if *tried != self.listed {
+        *tried = said.and_then(reach).filter(|addr| !listed.contains(addr)).unwrap_or(listed[0]);
+        if *tried != listed[0] {
             probe!("peer dialled at its advertised URL");
         }
+        false
     }
 }
 
@@ -135,10 +196,46 @@ mod tests {
     }
 
     #[test]
+    fn further_urls_are_used_unless_they_downgrade_tls() {
+        for (urls, expected) in [
+            ("http://a:1 http://a:2 https://a:3", &[1, 2, 3][..]),
+            ("https://a:1 http://a:2 https://a:3", &[1, 3]),
+            ("http://a:1 https://a:1 invalid", &[1]),
+        ] {
+            let member = MemberRecord {
+                id: 1,
+                name: String::new(),
+                peer_urls: urls.split(' ').map(str::to_owned).collect(),
+                peer_addr: ([10, 0, 0, 1], 9).into(),
+                is_learner: false,
+            };
+            let all = reach_all(&Recorder::default(), &member);
+            assert_eq!(all.iter().map(SocketAddr::port).collect::<Vec<_>>(), expected, "{urls}");
+        }
+    }
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "only needs a reference instant")]
+    fn every_listed_address_is_tried_before_the_advertised_one() {
+        let [a, b, c] = [1, 2, 3].map(|port| SocketAddr::from(([10, 0, 0, 1], port)));
+        let counts = Arc::new(PeerCounters::default());
+        let place = PeerAddress::new(vec![a], Arc::clone(&counts));
+        assert!(place.extend_to(&[a, b]) && !place.extend_to(&[a]));
+        let next = || (place.turn(false, false, |url| peer_addr(&url).ok()), place.now());
+        let says = |addr| counts.connects(Instant::now(), Some(format!("http://{addr}")));
+        let stream = says(b);
+        assert_eq!([next(), next(), next()], [(true, b), (false, a), (true, b)]);
+        assert_eq!(place.candidates(), [b, a]);
+        drop(stream);
+        let _stream = says(c);
+        assert_eq!([next(), next()], [(false, c), (false, a)]);
+    }
+
+    #[test]
     #[expect(clippy::disallowed_methods, reason = "only needs a reference instant")]
     fn advertised_and_listed_addresses_alternate() {
         let counts = Arc::new(PeerCounters::default());
-        let place = PeerAddress::new(([10, 0, 0, 1], 1).into(), Arc::clone(&counts));
+        let place = PeerAddress::new(vec![([10, 0, 0, 1], 1).into()], Arc::clone(&counts));
         let after = |has_held, is_encrypted| {
             place.turn(has_held, is_encrypted, |url| peer_addr(&url).ok());
             place.now().port()

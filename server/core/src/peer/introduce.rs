@@ -1,5 +1,7 @@
 //! The `Introduce` RPC, with which a new member asks a peer to record it on disk.
 
+use std::net::SocketAddr;
+
 use mettle_api::peer::{IntroduceRequest, peer_client::PeerClient};
 use tonic::{Code, Request, Status};
 
@@ -7,7 +9,7 @@ use super::header::{PeerHello, header};
 use super::outbound::channel;
 use super::registry::BootState;
 use super::status::{self, REQUEST_TIMEOUT};
-use super::{Inner, Peers};
+use super::{Inner, Peers, ask_in_turn};
 use crate::consensus::types::NodeId;
 
 impl Peers {
@@ -16,8 +18,15 @@ impl Peers {
     /// # Errors
     /// Fails if the peer does not respond, rejects this member, or times out writing to its disk.
     pub async fn introduce(&self, to: NodeId) -> Result<(), Status> {
+        let addrs = self.addresses(to);
+        if addrs.is_empty() {
+            return Err(Status::unavailable("no such peer"));
+        }
+        ask_in_turn(addrs, |addr| self.introduce_at(to, addr)).await
+    }
+
+    async fn introduce_at(&self, to: NodeId, addr: SocketAddr) -> Result<(), Status> {
         let Inner { own, platform, .. } = &*self.0;
-        let addr = self.address(to).ok_or_else(|| Status::unavailable("no such peer"))?;
         let mut request = Request::new(IntroduceRequest { head: Some(header(*own, to)) });
         request.set_timeout(REQUEST_TIMEOUT);
         let Err(status) = PeerClient::new(channel(platform, addr)).introduce(request).await else {

@@ -46,7 +46,7 @@ impl Link {
 
 /// The links to all peers.
 pub(super) struct Links {
-    begin: Box<dyn Fn(NodeId, SocketAddr) -> Link + Send + Sync>,
+    begin: Box<dyn Fn(NodeId, Vec<SocketAddr>) -> Link + Send + Sync>,
     links: RwLock<BTreeMap<NodeId, Arc<Link>>>,
 }
 
@@ -63,10 +63,10 @@ impl Links {
         let ConnectionSettings { outbox_messages, outbox_bytes, silence_max, traffic, own_url } =
             settings;
         let own_url = Bytes::from(seal(&(own_url, shown.kind)));
-        let begin = move |id: NodeId, addr: SocketAddr| {
+        let begin = move |id: NodeId, listed: Vec<SocketAddr>| {
             let counts = traffic.with(id);
             counts.hears(platform.clock.now());
-            let place = Arc::new(PeerAddress::new(addr, Arc::clone(&counts)));
+            let place = Arc::new(PeerAddress::new(listed, Arc::clone(&counts)));
             let conn = || {
                 let to = To { id, place: Arc::clone(&place), counts: Arc::clone(&counts) };
                 let from = Sender { speaker: own, url: own_url.clone(), shown: Arc::clone(&shown) };
@@ -78,7 +78,8 @@ impl Links {
             spawn(Box::pin(outbound::run_appends(conn(), consumer)));
             let (proposals, consumer) = outbox::outbox(outbox_messages, outbox_bytes);
             spawn(Box::pin(outbound::run_proposals(conn(), consumer)));
-            let questions = Mutex::new(outbound::lease_channel(&platform, addr, silence_max));
+            let questions =
+                Mutex::new(outbound::lease_channel(&platform, place.now(), silence_max));
             Link { place, questions, silence_max, appends, proposals, rest, counts }
         };
         Links { begin: Box::new(begin), links: RwLock::default() }
@@ -98,15 +99,15 @@ impl Links {
     /// Adds a temporary link, which lasts until the next [`Links::follow`].
     pub(super) fn add(&self, id: NodeId, addr: SocketAddr) {
         let mut links = self.links.write().expect("lock poisoned");
-        links.entry(id).or_insert_with(|| Arc::new((self.begin)(id, addr)));
+        links.entry(id).or_insert_with(|| Arc::new((self.begin)(id, vec![addr])));
     }
 
-    /// Replaces the set of peers, keeping the links whose address is unchanged.
-    pub(super) fn follow(&self, peers: &BTreeMap<NodeId, SocketAddr>) {
+    /// Replaces the set of peers, keeping the links that lose no address.
+    pub(super) fn follow(&self, peers: BTreeMap<NodeId, Vec<SocketAddr>>) {
         let mut links = self.links.write().expect("lock poisoned");
-        links.retain(|id, link| peers.get(id) == Some(&link.place.listed()));
-        for (&id, &addr) in peers {
-            links.entry(id).or_insert_with(|| Arc::new((self.begin)(id, addr)));
+        links.retain(|id, link| peers.get(id).is_some_and(|listed| link.place.extend_to(listed)));
+        for (id, listed) in peers {
+            links.entry(id).or_insert_with(|| Arc::new((self.begin)(id, listed)));
         }
     }
 }

@@ -58,6 +58,7 @@ mod status;
 mod traffic;
 
 pub use address::reach;
+pub(crate) use address::{ask_in_turn, reach_all};
 pub use advertised::{AdvertisedState, LocalPeer};
 pub use byte_budget::{ByteBudget, BytePermit};
 pub use callers::{Caller, Callers};
@@ -88,6 +89,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
+use crate::command::MemberRecord;
 use crate::config::is_secure;
 use crate::consensus::types::{Message, MessageBody, NodeId, SnapshotMark, Term};
 use crate::platform::Platform;
@@ -150,13 +152,22 @@ impl Peers {
     ) -> Peers {
         let silence_max = settings.silence_max;
         let links = Links::new(own, shown, platform.clone(), settings, inbox.clone(), spawn);
-        links.follow(peers);
-        Peers(Arc::new(Inner { own, platform: platform.clone(), links, silence_max }))
+        let started =
+            Peers(Arc::new(Inner { own, platform: platform.clone(), links, silence_max }));
+        started.follow(peers);
+        started
     }
 
     /// Replaces the set of peers. A peer whose address is unchanged keeps its streams.
     pub fn follow(&self, peers: &BTreeMap<NodeId, SocketAddr>) {
-        self.0.links.follow(peers);
+        self.0.links.follow(peers.iter().map(|(id, addr)| (*id, vec![*addr])).collect());
+    }
+
+    /// Like [`Peers::follow`], with all peer URLs of the other `members`.
+    pub(crate) fn follow_members(&self, members: &[MemberRecord]) {
+        let Inner { own, platform, links, .. } = &*self.0;
+        let others = members.iter().filter(|member| member.id != own.identity.member_id);
+        links.follow(others.map(|member| (member.id, reach_all(&*platform.net, member))).collect());
     }
 
     /// Connects back to an unknown member at the URL it advertised on its own stream. It may have joined while this
@@ -174,6 +185,11 @@ impl Peers {
     /// Returns the address currently used for `to`, or `None` if it is not a peer.
     fn address(&self, to: NodeId) -> Option<SocketAddr> {
         self.0.links.get(to).map(|link| link.place.now())
+    }
+
+    /// Returns the addresses at which to try a single request to `to`; none if it is not a peer.
+    fn addresses(&self, to: NodeId) -> Vec<SocketAddr> {
+        self.0.links.get(to).map(|link| link.place.candidates()).unwrap_or_default()
     }
 
     /// Returns whether the proposal outbox for `to` has capacity for `bytes` more bytes.

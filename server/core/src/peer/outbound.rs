@@ -41,8 +41,12 @@ pub(super) async fn run<I: Inbox>(mut conn: Outbound<I>, mut outbox: OutboxRecei
         // A stream only lasts this long if the peer really was at the address.
         let has_held =
             conn.platform.clock.now() > began + CONNECT_TIMEOUT + 2 * conn.keepalive_after;
-        conn.place.missed(&*conn.platform.net, has_held);
-        conn.back_off(&mut outbox).await;
+        // Back off once per round, so that a URL that refuses does not delay the others.
+        if conn.place.missed(&*conn.platform.net, has_held) {
+            conn.counts.drops(outbox.clear());
+        } else {
+            conn.back_off(&mut outbox).await;
+        }
     }
 }
 

@@ -36,8 +36,8 @@ impl Peers {
         names: Vec<RecordName>,
         bytes: usize,
     ) -> Result<RecordCopies, Status> {
-        let addr = self.address(to).ok_or_else(|| Status::not_found("no such member"))?;
-        ask(&self.0.platform, self.0.own, to, addr, names, bytes).await
+        let ask_at = |addr| ask(&self.0.platform, self.0.own, to, addr, names.clone(), bytes);
+        super::ask_in_turn(self.addresses(to), ask_at).await
     }
 }
 

@@ -29,6 +29,7 @@ mod metrics;
 mod mixed_versions;
 mod operator;
 mod peer_url_updates;
+mod peer_urls;
 mod protocols;
 mod proxy;
 mod quota;

@@ -1,5 +1,6 @@
 //! Decides whether this member may rely on its auth policy, and whether the cluster may start to have one.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::join_all;
@@ -7,7 +8,6 @@ use futures_util::future::join_all;
 use super::Handle;
 use crate::command::{AuthError, MemberRecord, Rejected};
 use crate::log::log;
-use crate::node::membership::initial_members::others;
 use crate::{peer, planted};
 
 /// What a process knows about the age of the policy that it found on its disk.
@@ -53,8 +53,11 @@ impl Handle {
     pub async fn check_auth_support(&self) -> Result<(), Rejected> {
         let members = self.0.known_members().ok_or(Rejected::Unhealthy)?;
         let platform = self.platform();
-        let peers = others(&*platform.net, &members, self.identity().member_id);
-        let responses = join_all(peers.values().map(|addr| peer::supports_auth(platform, *addr)));
+        let others = members.iter().filter(|member| member.id != self.identity().member_id);
+        let peers: BTreeMap<_, _> = others.map(|member| (member.id, member)).collect();
+        let ask = |addr| peer::supports_auth(platform, addr);
+        let addrs = peers.values().map(|member| peer::reach_all(&*platform.net, member));
+        let responses = join_all(addrs.map(|addrs| peer::ask_in_turn(addrs, ask)));
         for (id, response) in peers.keys().zip(responses.await) {
             let (rejected, remedy) = match response {
                 Ok(false) => (Rejected::Auth(AuthError::NotCapable), "upgrade it"),

@@ -13,7 +13,6 @@ use crate::consensus::MembershipChange;
 use crate::consensus::types::{Index, NodeId, Role, Term};
 use crate::log::log;
 use crate::node::context::{Context, election_ticks};
-use crate::node::membership::initial_members::others;
 use crate::node::membership::reconfig_check::has_quorum_after_add;
 use crate::probe::{Fact, fact};
 use crate::{planted, probe};
@@ -272,10 +271,9 @@ impl Context {
             return;
         }
         let own = self.shared.identity.member_id;
-        let net = &*self.shared.platform.net;
-        self.peers.follow(&others(net, members.known.values(), own));
+        let listed: Vec<_> = members.known.values().cloned().collect();
+        self.peers.follow_members(&listed);
         self.shared.register.remove(&members.removed);
-        let listed = members.known.values().cloned().collect();
         let before = std::mem::replace(&mut self.shared.register.own().report().members, listed);
         let earlier = before.iter().chain(&self.shared.members).chain(&self.shared.founders);
         let is_added = |id: &NodeId| earlier.clone().all(|it| it.id != *id);
