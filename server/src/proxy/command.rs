@@ -1,5 +1,7 @@
 //! The command line of `mettled proxy`, which follows that of `etcd grpc-proxy start`.
 
+mod unset;
+
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,6 +24,8 @@ use crate::process::{descriptors, log, runtime};
 
 /// Timeout for a client's handshake, and for each part of a unary request.
 const SLOW_CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
+/// What grpc-go makes of a ping timeout of 0.
+const GRPC_PING_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A gRPC proxy that serves watches and serializable reads from a cache, and forwards all other requests.
 #[derive(Parser)]
@@ -51,7 +55,7 @@ pub struct ProxyFlags {
     /// Prefix to add to every key
     #[arg(long, default_value = "", value_name = "PREFIX", hide_default_value = true)]
     namespace: String,
-    /// Maximum size of a request
+    /// Maximum size of a request; 0 means the default
     #[arg(long, default_value_t = ProxyConfig::default().request_bytes, value_name = "BYTES")]
     max_send_bytes: usize,
     /// Maximum size of a response; 0 disables the limit
@@ -61,7 +65,7 @@ pub struct ProxyFlags {
     #[arg(long, default_value_t = Limits::default().answers_bytes as u64, value_name = "BYTES")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=3 << 30))]
     bound_answers_bytes: u64,
-    /// Maximum concurrent streams per client connection
+    /// Maximum concurrent streams per client connection; 0 disables the limit
     #[arg(long, default_value_t = u32::MAX, value_name = "COUNT", hide_default_value = true)]
     #[arg(value_parser = clap::value_parser!(u32).range(1..))]
     max_concurrent_streams: u32,
@@ -74,7 +78,7 @@ pub struct ProxyFlags {
     /// Idle time after which a member is pinged, raised to at least 10s; 0 disables pings
     #[arg(long, default_value = "10s", value_parser = time, value_name = "TIME")]
     dial_keepalive_time: Duration,
-    /// Time to wait for a member's response to a ping
+    /// Time to wait for a member's response to a ping; 0 means 20s
     #[arg(long, default_value = "5s", value_parser = time, value_name = "TIME")]
     dial_keepalive_timeout: Duration,
     /// Ping a member even if no call to it is open
@@ -174,17 +178,19 @@ async fn sync_periodically(client: Client, interval: Duration) {
 
 fn address(text: &str) -> Result<SocketAddr, String> {
     let text = text.split_once("://").map_or(text, |(_, rest)| rest);
-    // As in Go, a missing host means all interfaces.
+    // As in Go, a missing host means all interfaces, and an empty address also means any port.
+    let text = if text.is_empty() { ":0" } else { text };
     let host = if text.starts_with(':') { "0.0.0.0" } else { "" };
     resolve(&format!("http://{host}{text}"))
 }
 
 impl ProxyFlags {
-    /// Parses the arguments that follow `proxy`. A leading `start` is skipped.
+    /// Parses the arguments that follow `proxy`. A leading `start` is skipped, and so are flags whose value
+    /// means "not set".
     pub fn read(args: impl Iterator<Item = String>) -> Result<ProxyFlags, clap::Error> {
         let mut args = args.peekable();
         args.next_if(|arg| arg == "start");
-        ProxyFlags::try_parse_from(std::iter::once("proxy".to_owned()).chain(args))
+        ProxyFlags::try_parse_from(std::iter::once("proxy".to_owned()).chain(unset::omit(args)))
     }
 
     /// Runs the proxy until it receives a stop signal, and then lets the calls in flight finish.
@@ -202,13 +208,12 @@ impl ProxyFlags {
                 tracing::warn!(flag, "this flag has no effect; see --help");
             }
         }
+        let timeout = Some(self.dial_keepalive_timeout).filter(|timeout| !timeout.is_zero());
+        let timeout = timeout.unwrap_or(GRPC_PING_TIMEOUT);
         let client = ClientBuilder::new(self.options()?)
-            .keepalive(
-                pings(self.dial_keepalive_time, self.dial_keepalive_timeout),
-                self.dial_keepalive_timeout,
-            )
+            .keepalive(pings(self.dial_keepalive_time, timeout), timeout)
             .ping_when_idle(self.permit_without_stream)
-            .build(&self.endpoints)
+            .build(self.endpoints.iter().filter(|url| !url.is_empty()))
             .map_err(|error| error.to_string())?;
         let net = real::net(self.security()?).map_err(|error| error.to_string())?;
         let stop = Stop::listen().map_err(|error| format!("listen for signals: {error}"))?;

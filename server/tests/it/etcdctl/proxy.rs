@@ -208,10 +208,36 @@ async fn the_proxy_works_with_etcd_itself() {
     in_front_of(Binary::Etcd).await;
 }
 
+#[test(needs(ETCDCTL))]
+fn empty_and_zero_proxy_flags_mean_not_set() {
+    let empty = "advertise-client-url cacert cert cert-file client-crl-file data-dir discovery-srv \
+                 discovery-srv-name endpoints experimental-leasing-prefix key key-file listen-addr \
+                 listen-cipher-suites metrics-addr namespace resolver-prefix tls-max-version \
+                 tls-min-version trusted-ca-file";
+    let zero = "auto-tls debug dial-keepalive-time dial-keepalive-timeout enable-pprof \
+                endpoints-auto-sync-interval experimental-enable-grpc-logging \
+                experimental-serializable-ordering grpc-keepalive-interval grpc-keepalive-min-time \
+                grpc-keepalive-timeout insecure-discovery insecure-skip-tls-verify \
+                max-concurrent-streams max-recv-bytes max-send-bytes permit-without-stream \
+                resolver-ttl self-signed-cert-validity";
+    let empty = empty.split(' ').map(|flag| format!("--{flag}="));
+    let all: Vec<_> = empty.chain(zero.split(' ').map(|flag| format!("--{flag}=0"))).collect();
+    let all: Vec<_> = all.iter().map(String::as_str).collect();
+    let overridden = ["--cert=missing.pem", "--cert", "", "--max-send-bytes", "-1", "--key-file="];
+    let cluster = Cluster::start(Binary::Mettled, 1);
+    for flags in [&all[..], &overridden] {
+        let proxy = Proxy::start(&cluster, flags);
+        let endpoint = format!("endpoints={}", proxy.addr);
+        assert_eq!(cluster.etcdctl(&[&endpoint, "put", "k"], &"v".repeat(1 << 20)), "OK\n");
+        assert_eq!(proxy.etcdctl(&cluster, "get k").len(), (1 << 20) + 3);
+    }
+}
+
 #[test]
 fn invalid_proxy_flags_are_named() {
     for (flag, expected) in [
         ("--endpoints=nowhere", "expected a URL such as http://127.0.0.1:2379"),
+        ("--endpoints=", "at least one endpoint is required"),
         ("--cache-user=root", "--cache-user: expected NAME:PASSWORD"),
         ("--trusted-ca-file=ca.pem", "--trusted-ca-file needs --cert-file"),
         ("--metrics-addr=https://127.0.0.1:0", "--metrics-addr with https needs --cert-file"),
