@@ -142,11 +142,13 @@ impl Tree {
 impl Bucket {
     /// Builds an inline bucket, which needs no pages of its own. Returns `None` if the items are too large for that.
     pub fn small(name: &str, items: &[(Vec<u8>, Vec<u8>)]) -> Option<Bucket> {
-        let mut node = leaf_node(0, items, 0);
-        node.truncate(leaf_bytes(items));
-        let mut value = vec![0; 16];
-        value.extend(node);
-        (value.len() <= INLINE_BYTES).then(|| Bucket { name: name.into(), value })
+        let (mut value, bytes) = (vec![0; 16], leaf_bytes(items));
+        // Check before encoding: one node cannot count more than 65,535 items.
+        if value.len() + bytes > INLINE_BYTES {
+            return None;
+        }
+        value.extend(&leaf_node(0, items, 0)[..bytes]);
+        Some(Bucket { name: name.into(), value })
     }
 }
 

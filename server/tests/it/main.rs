@@ -24,6 +24,7 @@ mod ports;
 mod ranges;
 mod reflection;
 mod renewals;
+mod restore;
 mod rpcs;
 mod stop;
 mod tasks;

@@ -65,8 +65,9 @@ impl SnapshotBuilder {
         std::iter::from_fn(|| self.0.next())
     }
 
-    /// Finishes the snapshot and returns its last chunk.
-    pub fn end(mut self) -> Bytes {
-        self.0.end()
+    /// Finishes the snapshot and returns its last chunk. If no change was added, that has all leases, users and roles,
+    /// and may have any size.
+    pub fn end(self) -> Bytes {
+        self.0.end_unbounded()
     }
 }

@@ -184,6 +184,12 @@ impl ChunkWriter {
         self.cut(self.rest.len(), true)
     }
 
+    /// Returns all that remains as the last chunk. The size limit matters only for a chunk that is sent to a peer.
+    pub(super) fn end_unbounded(mut self) -> Bytes {
+        self.chunk_bytes = usize::MAX;
+        self.end()
+    }
+
     fn cut(&mut self, end: usize, last: bool) -> Bytes {
         let piece = &self.rest[self.taken..end];
         let chunk = record::seal(&self.cut.to_le_bytes(), &Chunk { last, piece });
