@@ -30,7 +30,7 @@ use crate::members::Cluster;
 use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember};
 use crate::phase::{self, Stage};
 use crate::sabotage::leak;
-use crate::target::Tools;
+use crate::target::{ToolRun, Tools};
 use crate::{action, workload};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -209,7 +209,7 @@ async fn housekeeping(run: RunContext) {
     }
 }
 
-/// Installs a hook that records the first panic on the simulation thread, and the member in which it occurred.
+/// Installs a hook that records the first panic on the simulation thread, and the member or tool in which it occurred.
 ///
 /// A panic in a destructor causes a second one, which would abort the process. The hook then reports on `end` and never
 /// returns, so that the run still gets its verdict.
@@ -235,13 +235,18 @@ fn record_panics(tools: &'static dyn Tools, collected: Arc<Collected>, end: mpsc
 fn describe_panic(panic: &PanicHookInfo<'_>, run: Option<&RunContext>) -> Panic {
     let location = panic.location().map(ToString::to_string).unwrap_or_default();
     let message = panic.payload_as_str().unwrap_or_default().to_owned();
+    let at_ns = run.map_or(0, RunContext::now_ns);
+    if let Some(ToolRun { command, member }) = ToolRun::current() {
+        let message = format!("{message} (in `mettled {command}`)");
+        return Panic { at_ns, member: Some(member), message, location };
+    }
     // A panic in madsim itself is outside any task, so there is no current node to look up.
     let in_task = !location.contains("/madsim-");
     let member = run.filter(|_| in_task).and_then(|run| {
         let node = madsim::plugin::node();
         run.observer.member_on(node).or_else(|| run.observer.spare_on(node))
     });
-    Panic { at_ns: run.map_or(0, RunContext::now_ns), member, message, location }
+    Panic { at_ns, member, message, location }
 }
 
 fn outcome(spec: &RunSpec, collected: &Collected, trace: &Trace) -> Outcome {

@@ -12,6 +12,7 @@ pub mod limits;
 mod process;
 pub mod real;
 mod scope;
+mod tool_run;
 mod tools;
 
 use std::sync::Arc;
@@ -35,6 +36,7 @@ pub use capabilities::Capabilities;
 pub use crash_probes::CRASH_PROBES;
 pub use process::{Boot, Cause, Ended, Process};
 pub use scope::Scope;
+pub use tool_run::ToolRun;
 pub use tools::{
     Backup, DrillSettings, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage, Settings,
     StoredKey, Tools,

@@ -8,7 +8,7 @@ use std::panic::PanicHookInfo;
 use mettle_checker::history::Blob;
 use mettle_cluster::target::{
     Backup, DrillSettings, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage, Settings,
-    StoredKey, Tools,
+    StoredKey, ToolRun, Tools,
 };
 use mettle_platform::{BoxFuture, Platform, blocking, transport};
 use mettle_scenarios::Plan;
@@ -35,26 +35,14 @@ impl Tools for ServerTools {
     }
 
     fn read_snapshot(&self, file: Vec<u8>) -> Result<(i64, Vec<StoredKey>), String> {
-        let bytes = file.len() as u64;
-        let reader = Reader::open(file, bytes, SkippedChecks::default()).map_err(text)?;
-        let mut held = BTreeMap::new();
-        let read = reader.changes(&mut |_, kv| {
-            let key = Blob::from(&kv.key[..]);
-            if kv.version == 0 {
-                held.remove(&key);
-            } else {
-                let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
-                held.insert(key.clone(), (key, Blob::from(&kv.value[..]), numbers));
-            }
-            Ok(())
-        });
-        read.map_err(text)?;
-        Ok((reader.summary().revision, held.into_values().collect()))
+        // A file belongs to no member, but a finding needs one.
+        ToolRun { command: "snapshot status", member: Member::first() }.call(|| read_snapshot(file))
     }
 
     fn save(&self, settings: &Settings, platform: &Platform) -> BoxFuture<'static, Option<Backup>> {
-        let (config, platform) = (configure(settings), platform.clone());
-        Box::pin(async move {
+        let config = configure(settings);
+        let tool = ToolRun { command: "snapshot save", member: settings.member };
+        tool.start(platform, |platform| async move {
             let server::Stopped { store, writes_left } =
                 server::open_stopped(&config, &platform).await.ok()?;
             let save = move || write(Writer::begin(store.into()));
@@ -67,8 +55,9 @@ impl Tools for ServerTools {
         settings: &Settings,
         platform: &Platform,
     ) -> BoxFuture<'static, Option<Salvage>> {
-        let (config, platform) = (configure(settings), platform.clone());
-        Box::pin(async move {
+        let config = configure(settings);
+        let tool = ToolRun { command: "snapshot save --salvage", member: settings.member };
+        tool.start(platform, |platform| async move {
             let server::Salvaged { store, damaged, writes_left, warnings, .. } =
                 Box::pin(server::salvage(&config, &platform)).await.ok()?;
             let reports_loss = !damaged.is_empty() || !warnings.is_empty();
@@ -84,8 +73,9 @@ impl Tools for ServerTools {
         file: &[u8],
         options: RestoreOptions,
     ) -> BoxFuture<'static, Result<(), String>> {
-        let (config, platform, file) = (configure(settings), platform.clone(), file.to_vec());
-        Box::pin(async move {
+        let (config, file) = (configure(settings), file.to_vec());
+        let tool = ToolRun { command: "snapshot restore", member: settings.member };
+        tool.start(platform, move |platform| async move {
             let restored = restore(&config, &platform, file, options).await;
             restored.map_err(|error| format!("the restore failed: {error}"))
         })
@@ -154,6 +144,24 @@ impl Tools for ServerTools {
 
 fn text(error: impl Display) -> String {
     error.to_string()
+}
+
+fn read_snapshot(file: Vec<u8>) -> Result<(i64, Vec<StoredKey>), String> {
+    let bytes = file.len() as u64;
+    let reader = Reader::open(file, bytes, SkippedChecks::default()).map_err(text)?;
+    let mut held = BTreeMap::new();
+    let read = reader.changes(&mut |_, kv| {
+        let key = Blob::from(&kv.key[..]);
+        if kv.version == 0 {
+            held.remove(&key);
+        } else {
+            let numbers = [kv.create_revision, kv.mod_revision, kv.version, kv.lease];
+            held.insert(key.clone(), (key, Blob::from(&kv.value[..]), numbers));
+        }
+        Ok(())
+    });
+    read.map_err(text)?;
+    Ok((reader.summary().revision, held.into_values().collect()))
 }
 
 /// Returns the whole file of a writer.
