@@ -2,6 +2,8 @@
 //!
 //! `docs/testing.md` describes the directories and how to add one.
 
+mod interrupted;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -201,6 +203,12 @@ async fn a_member_starts_from_an_earlier_redb_state_file() {
 #[tokio::main(flavor = "current_thread")]
 async fn a_member_starts_from_an_earlier_segments_state_file() {
     starts_from("a363a93-segments").await;
+}
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn a_member_starts_from_a_directory_without_an_identity_record() {
+    starts_from("bbcb2739-healthy").await;
 }
 
 #[test]
