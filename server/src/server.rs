@@ -1,44 +1,43 @@
 //! Assembles a member and runs it until it is stopped or fails.
 //!
-//! The data directory is locked and the ports are bound before anything is written. Then `startup` opens the WAL and
-//! the store, queries the peers if necessary, and repairs any damage. Only then are clients served; the peer and
+//! The data directory is locked and the ports are bound before anything is written. Then `startup` decides how the member
+//! starts, and `driver` opens the WAL and the store, queries the peers and repairs any damage. Only then are clients served; the peer and
 //! metrics ports respond from the start.
 
+mod contents;
 mod data_dir;
-mod decision;
-mod identity_lookup;
+mod driver;
 mod kind_check;
 mod listeners;
-mod machine_check;
+mod membership;
 mod offline;
-mod repair;
 mod restore;
-mod rival_cluster;
 mod running;
 mod salvage;
 mod startup;
 mod storage;
 
+use std::convert::Infallible;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::maybe_done;
+use mettle_core::auth::AuthConfig;
 use mettle_core::command::MemberRecord;
 use mettle_core::config::Config;
 use mettle_core::consensus;
 use mettle_core::identity::Identity;
-use mettle_core::internal::{
-    BallastInternals as _, ConfigInternals as _, EventLoopInternals as _, HandleInternals as _,
-};
+use mettle_core::internal::{BallastInternals as _, EventLoopInternals as _, HandleInternals as _};
 use mettle_core::limits::DRAIN_TIMEOUT;
+use mettle_core::listener::serve;
 use mettle_core::node::event::Event;
 use mettle_core::node::event_loop::election_ticks;
 use mettle_core::node::membership::initial_members::others;
 use mettle_core::node::metrics::Metrics;
 use mettle_core::node::storage::ballast::Ballast;
 use mettle_core::node::storage::ballast_disk::BallastDisk;
-use mettle_core::node::wait_reasons::Reminder;
+use mettle_core::node::wait_reasons::{REMIND_AFTER, Wait};
 use mettle_core::node::{BudgetedInbox, Fatal, Tasks, membership::known_peers_file};
 use mettle_core::peer::{ByteBudget, PeerRegistry, PeerService};
 use mettle_core::platform::{Platform, timeout};
@@ -46,13 +45,12 @@ use tokio::sync::mpsc;
 
 use crate::api::AccessConfig;
 use crate::planted;
-use data_dir::{DataDir, End};
-use listeners::{Listeners, PeerPort, serve_peers};
+use driver::{Admitted, Driver, Host, Outcome};
+use listeners::{ClientListener, Listeners, PeerPort, client_settings, serve_peers};
 pub use offline::{Stopped, open_stopped};
 pub use restore::{Origin, restore, restore_as};
 use running::{Components, Running};
 pub use salvage::{Salvaged, salvage};
-use startup::Startup;
 use storage::Opened;
 #[cfg(madsim)]
 pub use storage::reconcile;
@@ -107,19 +105,22 @@ pub async fn run_with_access(
     stop: impl Future<Output = ()>,
     listening: Option<ReadyNotifier>,
 ) -> Result<(), Fatal> {
-    let (members, disk) = (config.initial_cluster.len(), platform.disk.clone());
     let clock = platform.clock.clone();
     // `maybe_done` lets the code below await this again, even if it has already completed.
     let mut stop = std::pin::pin!(maybe_done(async {
         stop.await;
         clock.now()
     }));
-    let Err(end) = Box::pin(run_until(config, access, platform, &mut stop, listening)).await else {
+    let mut driver = None;
+    let member = run_until(config, access, platform, &mut stop, listening, &mut driver);
+    let Err(fatal) = Box::pin(member).await else {
         tracing::info!("stopped");
         return Ok(());
     };
-    let (End::Starting(fatal) | End::Running(fatal)) = &end;
-    let reason = fatal.to_string();
+    let Some(driver) = driver else {
+        return Err(fatal.expect("only the driver ends without an error"));
+    };
+    let reason = fatal.as_ref().map(Fatal::to_string);
     let overdue = async {
         stop.as_mut().await;
         let asked_at = stop.take_output().expect("the stop future has completed");
@@ -131,18 +132,20 @@ pub async fn run_with_access(
     };
     tokio::select! {
         biased;
-        fatal = data_dir::write_markers(end, members, &disk) => Err(fatal),
+        fatal = Box::pin(driver.finish(fatal)) => Err(fatal),
         () = overdue => Err(Fatal::NotStopped(STOP_TIMEOUT)),
     }
 }
 
+/// Runs the member. An error is `None` if `driver` has decided to end the process.
 async fn run_until(
     config: Config,
     access: AccessConfig,
     platform: Platform,
     stop: impl Future<Output = ()>,
     listening: Option<ReadyNotifier>,
-) -> Result<(), End> {
+    driver: &mut Option<Driver>,
+) -> Result<(), Option<Fatal>> {
     let (tasks, mut lost) = Tasks::new();
     if let Some(ReadyNotifier { tell, patience }) = listening.clone() {
         let clock = platform.clock.clone();
@@ -156,8 +159,8 @@ async fn run_until(
     // A stop request interrupts startup, even while it waits for the disk or for peers.
     let (member, inbox) = tokio::select! {
         biased;
-        begun = begin(config, access, platform, tasks) => begun.map_err(End::Starting)?,
-        Some(fatal) = lost.recv() => return Err(End::Starting(fatal)),
+        begun = begin(config, access, platform, tasks, driver) => begun?,
+        Some(fatal) = lost.recv() => return Err(Some(fatal)),
         () = &mut stop => return Ok(()),
     };
     if let Some(listening) = listening {
@@ -165,10 +168,12 @@ async fn run_until(
     }
     let Running { event_loop, handle, drain, .. } = member;
     let mut running = event_loop.run_boxed(inbox);
+    let watched = driver.as_mut().expect("the driver has admitted the member").run();
     tokio::select! {
         biased;
-        ended = &mut running => return ended.map_err(End::Running),
-        Some(fatal) = lost.recv() => return Err(End::Running(fatal)),
+        ended = &mut running => return ended.map_err(Some),
+        Some(fatal) = lost.recv() => return Err(Some(fatal)),
+        ended = watched => return Err(ended.err()),
         () = &mut stop => {}
     }
     tracing::info!("stopping");
@@ -189,40 +194,72 @@ async fn run_until(
         }
     };
     let ended = timeout(&*shared.platform.clock, STOP_TIMEOUT, stopped).await;
-    ended.unwrap_or(Err(Fatal::NotStopped(STOP_TIMEOUT))).map_err(End::Running)
+    ended.unwrap_or(Err(Fatal::NotStopped(STOP_TIMEOUT))).map_err(Some)
 }
 
 /// Starts a member, up to the point where it serves clients. Safe to cancel, since nothing is acknowledged yet.
 async fn begin(
-    mut config: Config,
+    config: Config,
     access: AccessConfig,
     mut platform: Platform,
     tasks: Tasks,
-) -> Result<(Running, mpsc::Receiver<Event>), Fatal> {
-    config.check_times()?;
+    driver: &mut Option<Driver>,
+) -> Result<(Running, mpsc::Receiver<Event>), Option<Fatal>> {
+    config.check_times().map_err(Fatal::from)?;
     platform.disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
-    let listeners = Listeners::bind(&config, &platform, &tasks).await?;
+    let Listeners { client, pages, peer } = Listeners::bind(&config, &platform, &tasks).await?;
     let ballast = Ballast::open(&*platform.disk, config.limits.ballast_bytes as u64);
     let ballast = Arc::new(ballast.map_err(Fatal::io("open the ballast file"))?);
     platform.disk = Arc::new(BallastDisk::new(platform.disk, ballast.clone()));
     let port = Arc::new(PeerPort::new(platform.clock.clone()));
-    serve_peers(listeners.peer, port.clone(), &platform, &tasks);
+    serve_peers(peer, port.clone(), &platform, &tasks);
     let metrics = Arc::new(Metrics::default());
-    let (dir, reminder) = (DataDir::read(&platform.disk).await?, Reminder::default());
-    let startup = Startup {
-        config: &config,
-        platform: &platform,
-        port: &port,
-        repairs: &metrics.repairs,
-        dir,
-        reminder,
-        joined: None,
+    let driver = driver.insert(Driver::new(Host { config, platform, port, metrics, pages }));
+    let admitted = match Box::pin(driver.run()).await? {
+        Outcome::Serve(admitted) => *admitted,
+        Outcome::Halt(reason) => match halt(driver, &reason, client, &tasks).await {},
+        Outcome::End => return Err(None),
     };
-    let (mut known, opened) = Box::pin(startup.run()).await?;
-    let identity = known.identity;
-    config.joins = known.joins;
-    let members = known.members(&config, &platform, None).await?.to_vec();
-    config.check_kind(identity.member_id, &opened.voters(&members))?;
+    let last_index = admitted.opened.last_index();
+    let (member, inbox) = start(&driver.host, admitted, access.auth, ballast, tasks).await?;
+    member.serve_clients(client, &driver.host.pages, access.http, driver.caught_up.clone());
+    driver.attach(member.handle.clone(), last_index);
+    Ok((member, inbox))
+}
+
+/// Explains in the log and to every client why the member waits for an operator.
+async fn halt(
+    driver: &mut Driver,
+    reason: &Wait,
+    listeners: Vec<ClientListener>,
+    tasks: &Tasks,
+) -> Infallible {
+    driver.explain(reason);
+    let Host { config, platform, pages, .. } = &driver.host;
+    let clock = platform.clock.clone();
+    for (listener, _) in listeners {
+        tasks.spawn(
+            "client listener",
+            ok(serve(listener, pages.clone(), clock.clone(), client_settings(config))),
+        );
+    }
+    loop {
+        clock.sleep(REMIND_AFTER).await;
+        driver.explain(reason);
+    }
+}
+
+/// Opens the peer port for Raft, and starts the member's tasks.
+async fn start(
+    host: &Host,
+    admitted: Admitted,
+    auth: AuthConfig,
+    ballast: Arc<Ballast>,
+    tasks: Tasks,
+) -> Result<(Running, mpsc::Receiver<Event>), Fatal> {
+    let Admitted { identity, founders, members, opened } = admitted;
+    let (config, platform) =
+        (Config { joins: founders.is_empty(), ..host.config.clone() }, host.platform.clone());
     let others = others(&*platform.net, &members, identity.member_id);
     let (sender, inbox) = mpsc::channel(config.limits.inbox_events);
     let register = load_register(&opened, &config, &platform, identity, &members, &tasks).await;
@@ -236,32 +273,30 @@ async fn begin(
         BudgetedInbox::new(sender.clone(), config.limits.inbox_bytes),
     );
     let traffic = service.traffic().clone();
-    port.open(service);
-    let storage = opened.begin(core_config(&config, &platform, identity), &platform).await?;
+    host.port.open(service);
+    let storage = opened.into_storage(core_config(&config, &platform, identity));
     ballast.reserve(&platform.disk).await?;
     let witnesses =
         members.iter().filter(|member| !member.is_learner && member.id != identity.member_id);
     let witnesses = witnesses.map(|member| member.id).collect();
     let components = Components {
         config,
-        auth: access.auth,
+        auth,
         platform,
         ballast,
         identity,
         register,
         allowance,
         traffic,
-        metrics,
+        metrics: host.metrics.clone(),
         tasks,
         inbox: sender,
         members,
-        founders: known.founders,
+        founders,
         others,
     };
     let member = Running::start(components, storage);
     member.introduce(witnesses);
-    member.watch_callers(port.callers().clone(), known.logged);
-    member.serve_clients(listeners.client, listeners.metrics, access.http);
     Ok((member, inbox))
 }
 

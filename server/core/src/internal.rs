@@ -33,8 +33,7 @@ use crate::node::storage::ballast::Ballast;
 use crate::node::storage::{applier, wal_writer};
 use crate::peer::history::History;
 use crate::peer::{
-    AdvertisedState, ByteBudget, Caller, Callers, ConnectionSettings, LocalPeer, PeerCounters,
-    Peers, Spawn,
+    AdvertisedState, ByteBudget, ConnectionSettings, LocalPeer, PeerCounters, Peers, Spawn,
 };
 use crate::platform::{Disk, Platform};
 use crate::wal::Wal;
@@ -67,9 +66,6 @@ expose! {
     }
     BallastInternals for Ballast {
         fn reserve(self: &Arc<Self>, disk: &Arc<dyn Disk>) -> impl Future<Output = Result<bool, Fatal>> + Send;
-    }
-    CallersInternals for Callers {
-        fn take_if(self: &Self, is_wanted: impl Fn(&Caller) -> bool) -> Vec<Caller>;
     }
     ClusterInternals for Cluster {
         fn replay_changes(self: &Self, changes: &[MemberChange]) -> Members;
@@ -117,9 +113,6 @@ expose! {
     }
     MemberKindInternals for MemberKind {
         fn rules(self: Self) -> &'static KindRules;
-    }
-    MembersInternals for Members {
-        fn mentions(self: &Self, id: u64) -> bool;
     }
     MetricsInternals for Metrics {
         fn transacted(self: &Self, done: &TxnResponse);

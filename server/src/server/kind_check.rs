@@ -5,15 +5,15 @@
 use mettle_core::command::{Attributes, Body, Command};
 use mettle_core::config::Config;
 use mettle_core::consensus::types::{Entry, NodeId, Payload};
+use mettle_core::identity::Identity;
 use mettle_core::internal::StoreInternals as _;
 use mettle_core::limits::StoreLimits;
 use mettle_core::mvcc::{Store, StoreError};
 use mettle_core::node::{Fatal, storage::snapshot};
 use mettle_core::platform::{Platform, blocking};
-use mettle_core::wal;
+use mettle_core::wal::Recovered;
 
-use super::data_dir::DataDir;
-use super::storage::open_log;
+use super::data_dir;
 
 /// Fails if `store` is an arbiter's, but its member last published itself as a data member, in `log` or in the store.
 pub(super) fn check(store: &Store, log: &[Entry]) -> Result<(), StoreError> {
@@ -42,10 +42,9 @@ fn published_by(member: NodeId, entry: &Entry) -> Option<Attributes> {
 pub(super) async fn remove_unused_state(
     config: &Config,
     platform: &Platform,
-    dir: &DataDir,
+    identity: Identity,
+    log: &Recovered,
 ) -> Result<bool, Fatal> {
-    let Ok(Some(identity)) = wal::owner(&*platform.disk).await else { return Ok(false) };
-    let Ok((_, log)) = open_log(config, platform, identity).await else { return Ok(false) };
     let limits = StoreLimits { is_keyless: true, ..config.limits.store };
     let Ok(store) = snapshot::open_state(platform, identity, limits).await else {
         return Ok(false);
@@ -55,7 +54,7 @@ pub(super) async fn remove_unused_state(
     let is_unused = store.applied().index == 0 && !could_start;
     blocking(&platform.disk, move || drop(store)).await;
     if is_unused {
-        dir.remove_state().await?;
+        data_dir::remove_state(&platform.disk).await?;
     }
     Ok(is_unused)
 }

@@ -22,8 +22,8 @@ pub(super) type PeerPort = PeerListener<BudgetedInbox>;
 
 pub(super) struct Listeners {
     pub(super) client: Vec<ClientListener>,
-    /// The handlers of the metrics addresses, which are already being served.
-    pub(super) metrics: Vec<MetricsService>,
+    /// The handler of the metrics addresses, which are already being served.
+    pub(super) pages: MetricsService,
     pub(super) peer: Vec<Box<dyn Listener>>,
 }
 
@@ -39,14 +39,13 @@ impl Listeners {
         let mut client: Vec<_> = clients.into_iter().map(|listener| (listener, only)).collect();
         client.extend(http.into_iter().map(|listener| (listener, Some(Protocol::Http))));
         let peer = bind_all(platform, &config.listen_peer, "peer").await?;
-        let mut metrics = Vec::new();
+        let pages = MetricsService::default();
         for listener in bind_all(platform, &config.listen_metrics, "metrics").await? {
-            let (pages, clock) = (MetricsService::default(), platform.clock.clone());
-            let served = serve(listener, pages.clone(), clock, client_settings(config));
+            let served =
+                serve(listener, pages.clone(), platform.clock.clone(), client_settings(config));
             tasks.spawn_lasting("metrics listener", ok(served));
-            metrics.push(pages);
         }
-        Ok(Listeners { client, metrics, peer })
+        Ok(Listeners { client, pages, peer })
     }
 }
 

@@ -12,11 +12,10 @@ use mettle_core::consensus::types::{Entry, NodeId, Payload, Stored};
 use mettle_core::mvcc::{Store, StoreError};
 use mettle_core::node::Fatal;
 use mettle_core::platform::{Platform, blocking};
-use mettle_core::wal;
 
-use super::data_dir::{DataDir, Marker};
-use super::identity_lookup::Known;
+use super::startup::{Marker, Reading, Record};
 use super::storage::Opened;
+use super::{contents, data_dir, driver};
 
 /// The data of a stopped member.
 #[derive(Debug)]
@@ -35,23 +34,23 @@ pub async fn open_stopped(config: &Config, platform: &Platform) -> Result<Stoppe
     let disk = &platform.disk;
     let refused = |why: &str| Fatal::io("open a stopped member")(io::Error::other(why));
     disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
-    if wal::owner(&**disk).await.map_err(Fatal::io("read the WAL header"))?.is_none() {
+    let files = data_dir::list(platform, config.limits.store).await?;
+    if files.owner.is_none() {
         return Err(refused("its WAL is missing, or the WAL header is damaged"));
     }
-    let dir = DataDir::read(disk).await?;
-    let markers = [Marker::LogLost, Marker::StateLost, Marker::StateDiffers];
-    if let Some(marker) = markers.into_iter().find(|marker| dir.has(*marker)) {
-        return Err(refused(&format!(
-            "it is waiting for a repair ({}): use another member",
-            marker.file()
-        )));
+    let repairs = [Marker::LogLost, Marker::StateLost, Marker::StateDiffers];
+    if let Some((_, name)) =
+        Marker::FILES.iter().find(|it| repairs.contains(&it.0) && files.markers.contains(&it.0))
+    {
+        return Err(refused(&format!("it is waiting for a repair ({name}): use another member")));
     }
     // Ignore the configured cluster: its addresses may belong to another member.
-    let mut config = Config { initial_cluster: Vec::new(), joins: true, ..config.clone() };
-    let mut known = Known::find(&config, platform).await?;
-    config.joins = known.joins;
-    let own = known.identity.member_id;
-    let Opened { store, stored, .. } = Opened::open(&config, platform, &mut known).await?;
+    let config = Config { initial_cluster: Vec::new(), ..config.clone() };
+    let Record { identity, founders, .. } = Record::load(&files, &driver::flags(&config, 0));
+    let found = contents::examine(&config, platform, identity, Reading::Together).await?;
+    let mut opened = found.opened.ok_or(found.error.unwrap_or(Fatal::LogLost))?;
+    opened.assume(&founders);
+    let (Opened { store, stored, .. }, own) = (opened, identity.member_id);
     Ok(blocking(disk, move || catch_up(store, stored, own)).await?)
 }
 

@@ -19,6 +19,8 @@ use mettle_core::platform::{Open, Platform, blocking};
 use mettle_core::wal;
 use tokio::sync::mpsc;
 
+use super::data_dir;
+use super::startup::{Phase, Record};
 use super::storage::{begin_log, open_log};
 
 /// The identity and cluster metadata of a restored member.
@@ -92,9 +94,9 @@ pub async fn restore_as(
         wal.sync().await?;
     }
     // These become the initial members, regardless of the flags at the first start.
-    let kept = MembersFile::of_founders(identity, founders);
+    let kept = MembersFile::of_founders(identity, founders.clone());
     kept.write(&**disk).await.map_err(Fatal::io("write the members file"))?;
-    disk.sync_dir("").await.map_err(Fatal::io("sync the data directory"))?;
+    data_dir::save(disk, &Record::new(identity, founders, Phase::Active)).await?;
     Ok(true)
 }
 

@@ -16,7 +16,6 @@ use mettle_core::internal::{
 use mettle_core::limits::{DRAIN_TIMEOUT, LEASES_ASKED_MAX};
 use mettle_core::listener::serve_with_drain;
 use mettle_core::meters::Meters;
-use mettle_core::mvcc::Members;
 use mettle_core::node::event::Event;
 use mettle_core::node::event_loop::EventLoop;
 use mettle_core::node::flow::range_pacing::RangePacer;
@@ -27,19 +26,18 @@ use mettle_core::node::membership::bootstrap;
 use mettle_core::node::metrics::Metrics;
 use mettle_core::node::storage::ballast::Ballast;
 use mettle_core::node::storage::{applier, auto_compaction, wal_writer};
-use mettle_core::node::{CorruptionReports, Fatal, Handle, NodeStatus, Tasks, watch_sync};
+use mettle_core::node::{CorruptionReports, Handle, NodeStatus, Tasks, watch_sync};
 use mettle_core::peer::{
-    ByteBudget, Callers, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Peers, Traffic,
+    ByteBudget, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Peers, Traffic,
 };
 use mettle_core::platform::{BoxFuture, Platform, timeout};
 use mettle_core::transport::{Drain, Settings};
 use mettle_core::watch::Hub;
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::data_dir::{DataDir, Marker};
 use super::listeners::{ClientListener, client_settings};
 use super::storage::Storage;
-use super::{ReadyNotifier, ok, rival_cluster};
+use super::{ReadyNotifier, ok};
 use crate::api::{HttpAccess, HttpConfig, MetricsService, ProtocolFilter, is_endless};
 
 /// The dependencies from which a member's tasks are built.
@@ -145,14 +143,6 @@ impl Running {
         Running { tasks, event_loop, handle, drain: Drain::new(is_endless) }
     }
 
-    /// Spawns the task that stops a single-member cluster if another cluster lists this member.
-    pub(super) fn watch_callers(&self, callers: Callers, logged: Members) {
-        self.tasks.spawn_lasting(
-            "rival cluster detector",
-            rival_cluster::watch(self.handle.clone(), callers, logged),
-        );
-    }
-
     /// Registers this member with `peers`, if it is new.
     pub(super) fn introduce(&self, peers: Vec<NodeId>) {
         let shared = self.handle.shared();
@@ -164,8 +154,9 @@ impl Running {
     pub(super) fn serve_clients(
         &self,
         listeners: Vec<ClientListener>,
-        metrics: Vec<MetricsService>,
+        pages: &MetricsService,
         http: HttpConfig,
+        caught_up: Arc<Notify>,
     ) {
         let http = Arc::new(http);
         let clock = &self.handle.platform().clock;
@@ -182,13 +173,13 @@ impl Running {
             let served = serve_with_drain(listener, routes, clock.clone(), settings.clone(), drain);
             self.tasks.spawn("client listener", ok(served));
         }
-        for pages in metrics {
+        if !self.handle.config().listen_metrics.is_empty() {
             pages.open(&self.handle, &calls);
         }
         self.tasks.spawn_lasting("compactor", auto_compaction::run(self.handle.clone()));
         self.tasks.spawn_lasting("scrubber", scrub::run(self.handle.shared().clone()));
         self.tasks.spawn_lasting("watch sync", watch_sync::run(self.handle.clone()));
-        self.tasks.spawn("attribute publisher", publish(self.handle.clone()));
+        self.tasks.spawn("attribute publisher", ok(publish(self.handle.clone(), caught_up)));
     }
 
     pub(super) fn notify_when_ready(&self, ReadyNotifier { tell, patience }: ReadyNotifier) {
@@ -208,14 +199,11 @@ impl Running {
 }
 
 /// Publishes the member's attributes. A member that resumed from an old copy has then caught up and is intact again.
-async fn publish(handle: Handle) -> Result<(), Fatal> {
+async fn publish(handle: Handle, caught_up: Arc<Notify>) {
     handle.clone().publish().await;
-    let own = handle.shared().register.own();
-    if own.vote_floor().is_some() {
-        DataDir::read(&handle.platform().disk).await?.clear(&[Marker::LogLost]).await?;
-        *own.vote_floor() = None;
+    if handle.shared().register.own().vote_floor().take().is_some() {
+        caught_up.notify_one();
     }
-    Ok(())
 }
 
 fn connection_settings(

@@ -1,401 +1,376 @@
-//! Startup: examines the data directory, queries the peers, and carries out the decision of [`decide`].
+//! Decides whether a member starts, joins, repairs itself, waits or exits, both at startup and while it runs.
+//!
+//! [`Startup::step`] does no I/O and reads no clock. The `driver` carries out its effects, and the model checker runs
+//! it as it is. `docs/design/recovery.md` has the rules and their assumptions.
 
+mod blank;
+mod conflict;
+mod effect;
+mod event;
 mod peers;
+mod record;
+mod repair;
+mod used;
 
 use std::time::Duration;
 
 use mettle_core::command::MemberRecord;
-use mettle_core::config::Config;
-use mettle_core::identity::Identity;
-use mettle_core::internal::RepairsInternals as _;
-use mettle_core::mvcc::StoreError;
-use mettle_core::node::integrity::repair_stats::{RepairMethod, Repairs};
+use mettle_core::config::cluster_id;
+use mettle_core::consensus::types::NodeId;
+use mettle_core::identity::BootId;
+use mettle_core::node::Loss;
 use mettle_core::node::membership::members_file::MembersFile;
-use mettle_core::node::wait_reasons::Reminder;
-use mettle_core::node::{Fatal, Loss};
-use mettle_core::platform::{Platform, blocking};
+use mettle_core::node::wait_reasons::Wait;
 
-use super::data_dir::{DataDir, Marker};
-use super::decision::{Decision, Enrollment, Local, PeerResponses, Stored, decide};
-use super::identity_lookup::Known;
-use super::listeners::PeerPort;
-use super::repair::{Rejoining, Repair};
-use super::rival_cluster::{Rival, RivalGrace, url_successor};
-use super::storage::{Opened, open_log};
-use super::{kind_check, machine_check};
-use crate::probe::{Fact, fact};
-use crate::{planted, probe};
+pub(super) use self::effect::{Boot, Contact, Effect, Exit, Reading};
+pub(super) use self::event::{
+    Contents, Data, Event, Failure, Files, Flags, Part, Reply, Round, Snapshot,
+};
+use self::peers::Peers;
+pub(super) use self::record::{Marker, Phase, Record, StateFault};
+use crate::planted;
 
 /// Delay between two rounds of requests.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// A WAL that failed to open is tried again after this many rounds of requests without a repair.
-const ROUNDS_PER_REOPEN: u32 = 25;
+/// Delay between two looks at something that only an operator or another cluster changes.
+const POLL_DELAY: Duration = Duration::from_secs(1);
 
-pub(super) struct Startup<'a> {
-    /// The configuration, with `joins` still as the flags set it.
-    pub(super) config: &'a Config,
-    pub(super) platform: &'a Platform,
-    pub(super) port: &'a PeerPort,
-    pub(super) repairs: &'a Repairs,
-    pub(super) dir: DataDir,
-    pub(super) reminder: Reminder,
-    /// `Some` once this process has joined another cluster that lists this member; `true` if that cluster had a leader.
-    pub(super) joined: Option<bool>,
+/// One process's view of its data directory and its peers.
+#[derive(Clone, Debug)]
+pub(super) struct Startup {
+    flags: Flags,
+    /// The data directory, with this process's changes to the small files.
+    files: Files,
+    record: Record,
+    contents: Contents,
+    /// The best known member list. Empty if only a peer can supply one.
+    members: Vec<MemberRecord>,
+    peers: Peers,
+    /// The incarnation that this process has asked the cluster to readmit.
+    rejoin: Option<BootId>,
+    /// The boot under which the member takes part in Raft, once it does.
+    running: Option<BootId>,
+    has_reopened: bool,
+    has_scrubbed: bool,
+    /// A repair waits for room in `set-aside/`.
+    needs_room: bool,
+    effects: Vec<Effect>,
 }
 
-/// The result of examining the data directory.
-struct Found {
-    known: Known,
-    /// The value of `known` before the WAL and the store were read.
-    founders: Known,
-    opened: Option<Opened>,
-    local: Local,
-}
-
-impl<'a> Startup<'a> {
-    /// Returns once the member may take part in Raft.
-    pub(super) async fn run(mut self) -> Result<(Known, Opened), Fatal> {
-        let is_forced = self.config.stands_alone && !self.dir.has(Marker::Forced);
-        if !self.config.stands_alone {
-            self.dir.clear(&[Marker::Forced]).await?;
-        } else if !is_forced {
-            tracing::warn!(
-                "ignoring --force-new-cluster: it was already applied, and takes effect again only after a start \
-                 without it"
-            );
-        }
-        loop {
-            let is_forced = is_forced && !self.dir.has(Marker::Forced);
-            let found = match self.examine(is_forced).await {
-                Err(fatal @ Fatal::Store(StoreError::OfArbiter)) => {
-                    if !kind_check::remove_unused_state(self.config, self.platform, &self.dir)
-                        .await?
-                    {
-                        return Err(fatal);
-                    }
-                    self.dir = DataDir::read(&self.platform.disk).await?;
-                    continue;
-                }
-                found => found?,
-            };
-            match self.settle(found).await {
-                Ok(Some(ready)) => return Ok(ready),
-                Ok(None) => {}
-                Err(fatal) => return Err(self.start_over(fatal).await),
-            }
+impl Startup {
+    /// The first event must be [`Event::Listed`].
+    pub(super) fn new(flags: Flags) -> Startup {
+        Startup {
+            record: Record::blank(&flags),
+            flags,
+            files: Files::default(),
+            contents: Contents::default(),
+            members: Vec::new(),
+            peers: Peers::default(),
+            rejoin: None,
+            running: None,
+            has_reopened: false,
+            has_scrubbed: false,
+            needs_room: false,
+            effects: Vec::new(),
         }
     }
 
-    fn repair(&self, known: &Known) -> Repair<'a> {
-        Repair::new(self.config, self.platform, self.port, known.identity)
+    /// Returns the effects to carry out, in order. A crash may follow any of them.
+    pub(super) fn step(&mut self, event: Event) -> Vec<Effect> {
+        match event {
+            Event::Listed(files) => self.on_listed(files),
+            Event::Opened(contents) => self.on_opened(contents),
+            Event::Surveyed(round) => self.on_surveyed(round),
+            Event::Checked(method) => self.on_checked(method),
+            Event::Fetched(snapshot) => self.on_fetched(snapshot),
+            Event::Booted(boot) => self.on_booted(boot),
+            Event::CaughtUp => self.on_caught_up(),
+            Event::Failed(failure, data) => self.on_failed(failure, data),
+        }
+        std::mem::take(&mut self.effects)
     }
 
-    /// Repairs a damaged store, and opens the WAL and the store if they can be trusted.
-    async fn examine(&mut self, is_forced: bool) -> Result<Found, Fatal> {
-        let (port, has_state) = (Some(self.port), self.dir.has_state());
-        let mut known = Known::find_through(self.config, self.platform, port, has_state).await?;
-        log_ids(known.identity);
-        let founders = known.clone();
-        let config = Config { joins: known.joins, ..self.config.clone() };
-        let is_suspect =
-            [Marker::LogUnread, Marker::LogLost].iter().any(|marker| self.dir.has(*marker));
-        if known.is_alone_without_header && !is_suspect {
-            self.dir.require_log().await?;
+    fn on_listed(&mut self, files: Files) {
+        self.files = files;
+        if self.needs_room && self.files.free_slot.is_none() {
+            return self.wait_for_room();
         }
-        let differs = self.dir.has(Marker::StateDiffers);
-        let mut is_kept = false;
-        if !is_suspect && (differs || self.dir.has(Marker::StateLost)) {
-            let (began, members) = (self.platform.clock.now(), self.members(&mut known).await?);
-            let mut repair = self.repair(&known);
-            repair.set_members(&members);
-            let means = repair.state(&self.dir, differs && !is_forced, is_forced).await?;
-            is_kept = matches!(means, RepairMethod::StateKept);
-            self.repairs.found(means, began);
-            self.dir.clear(&[Marker::StateLost, Marker::StateDiffers]).await?;
-        }
-        let is_leaving = self.dir.has(Marker::Superseded) && !is_forced;
-        let mut opened = match self.open(&config, &mut known, is_suspect).await {
-            // An interrupted `join` leaves only some of the files. The next one sets them aside.
-            Err(fatal) if is_leaving && fatal.loss().is_some() => None,
-            // An empty WAL cannot rebuild the store, so only a rejoin repairs this member.
-            Err(fatal)
-                if is_kept
-                    && fatal.loss() == Some(Loss::State)
-                    && self.is_log_empty(&known).await =>
-            {
-                None
-            }
-            opened => opened?,
-        };
-        let stored = self.classify(opened.as_ref(), is_leaving);
-        let members = match &opened {
-            Some(_) => known.members(self.config, self.platform, port).await?.to_vec(),
-            None => self.members(&mut known).await?,
-        };
-        if let Some(Opened { stored, .. }) = opened.as_mut().filter(|it| !it.is_fresh()) {
-            known.recover_founders(&*self.platform.disk, &mut stored.snapshot.membership).await?;
-        }
-        let enrollment = match &opened {
-            Some(opened) if opened.is_removed() => Enrollment::Removed,
-            _ if self.config.joins => Enrollment::Joining,
-            _ => Enrollment::Initial,
-        };
-        let local = Local {
-            enrollment,
-            stored,
-            id: known.identity.member_id,
-            incarnation: opened.as_ref().map_or(0, |opened| opened.life().incarnation),
-            history: opened.as_ref().map(Opened::history).unwrap_or_default(),
-            members,
-            has_data: opened.as_ref().map_or(is_leaving, Opened::has_data),
-            is_forced,
-        };
-        Ok(Found { known, founders, opened, local })
-    }
-
-    /// Opens the WAL and the store, or returns `None` if the WAL needs a repair. `is_suspect` means that an earlier
-    /// process found a problem with the WAL.
-    async fn open(
-        &mut self,
-        config: &Config,
-        known: &mut Known,
-        is_suspect: bool,
-    ) -> Result<Option<Opened>, Fatal> {
-        if self.dir.has(Marker::LogDamaged) {
-            return Ok(None);
-        }
-        match Opened::open(config, self.platform, known).await {
-            Ok(opened) if is_suspect && opened.is_fresh() => {
-                self.close(Some(opened)).await;
-                Ok(None)
-            }
-            Ok(opened) => Ok(Some(opened)),
-            Err(fatal) => match fatal.loss() {
-                Some(Loss::Log) if is_suspect => Ok(None),
-                Some(Loss::State) if self.dir.has(Marker::LogLost) => Ok(None),
-                Some(Loss::State) => {
-                    // The WAL opened successfully; only the store is damaged.
-                    self.dir.clear(&[Marker::LogUnread]).await?;
-                    Err(fatal)
-                }
-                _ => Err(fatal),
-            },
-        }
-    }
-
-    async fn is_log_empty(&self, known: &Known) -> bool {
-        if planted!("damaged_state_kept_with_empty_wal") {
-            return false;
-        }
-        open_log(self.config, self.platform, known.identity)
-            .await
-            .is_ok_and(|(_, log)| log.is_fresh())
-    }
-
-    fn classify(&self, opened: Option<&Opened>, is_leaving: bool) -> Stored {
-        let marked = [
-            (Marker::Superseded, Stored::Superseded),
-            (Marker::Removed, Stored::Removed),
-            (Marker::LogLost, Stored::OldCopy),
-            (Marker::Forked, Stored::Forked),
-        ];
-        match opened {
-            None if is_leaving => Stored::Superseded,
-            None => Stored::Lost,
-            Some(opened) if opened.is_fresh() => Stored::Empty,
-            Some(_) => marked
-                .iter()
-                .find(|(marker, _)| self.dir.has(*marker))
-                .map_or(Stored::Intact, |it| it.1),
-        }
-    }
-
-    /// Returns the members as far as they are known without the WAL and the store.
-    async fn members(&self, known: &mut Known) -> Result<Vec<MemberRecord>, Fatal> {
-        let kept = MembersFile::read(&*self.platform.disk).await.unwrap_or_default().members;
-        if !kept.is_empty() {
-            return Ok(kept);
-        }
-        Ok(known.members(self.config, self.platform, Some(self.port)).await?.to_vec())
-    }
-
-    /// Closes the storage on a blocking thread, because closing a store writes and fsyncs.
-    async fn close(&self, opened: Option<Opened>) {
-        blocking(&self.platform.disk, move || drop(opened)).await;
-    }
-
-    /// Polls the peers until there is a decision to act on. Returns `None` if the directory must be examined again.
-    async fn settle(&mut self, mut found: Found) -> Result<Option<(Known, Opened)>, Fatal> {
-        let mut decision = decide(&found.local, None);
-        let (mut heard, mut rival, mut repair) =
-            (PeerResponses::default(), None, self.repair(&found.known));
-        let (mut rejoining, mut grace) = (Rejoining::new(), RivalGrace::default());
-        let (began, identity) = (self.platform.clock.now(), found.known.identity);
-        if decision == Decision::Ask {
-            self.show(&found).await;
-            if found.opened.is_none() {
-                repair.open_own(&self.dir).await?;
-            }
+        self.needs_room = false;
+        self.record = Record::load(&self.files, &self.flags);
+        self.contents = Contents::default();
+        self.peers.reset();
+        if self.record.has_ids() {
+            self.open();
+        } else if self.flags.declared.is_some() {
+            self.survey();
         } else {
-            machine_check::ask(self.config, self.platform, identity, &found.local).await?;
+            self.emit([Effect::Exit(Exit::BadFlags)]);
         }
-        for round in 0u32.. {
-            match &decision {
-                Decision::Repair(wait) => {
-                    self.reminder.say(self.platform.clock.now(), self.config.kind(), wait);
-                    repair.set_members(&found.local.members);
-                    if let Some(new) = repair.fetch_rejoined(&mut rejoining, &heard).await? {
-                        let old = found.opened.as_ref().map(Opened::history);
-                        self.close(found.opened.take()).await;
-                        repair.replace_log(&mut self.dir, new, &rejoining, old).await?;
-                        self.repairs.found(RepairMethod::LogFromPeer, began);
-                        return Ok(None);
-                    }
-                }
-                // Do not warn at once: initial members rarely all start at the same time.
-                Decision::Wait(wait) if round > 1 => {
-                    self.reminder.say(self.platform.clock.now(), self.config.kind(), wait);
-                }
-                Decision::Ask | Decision::Wait(_) => {}
-                _ => break,
-            }
-            if found.opened.is_none()
-                && !self.dir.has(Marker::LogLost)
-                && round >= ROUNDS_PER_REOPEN
-                && !rejoining.has_asked()
-            {
-                repair.close_own().await;
-                return Ok(None);
-            }
-            if round > 0 {
-                self.platform.clock.sleep(RETRY_DELAY).await;
-            }
-            let wanted =
-                rejoining.request(&heard).filter(|_| matches!(decision, Decision::Repair(_)));
-            self.survey(&mut found, &mut heard, wanted).await;
-            machine_check::check(self.config, identity, &found.local, &heard)?;
-            // A silent voter is the better witness, so give it time to respond.
-            if self.platform.clock.now() - began < 2 * self.config.election_timeout {
-                heard.awaited_by.clear();
-            }
-            rival = self
-                .find_rival(&found)
-                .await
-                .or_else(|| url_successor(self.config, identity, &found.local));
-            heard.rival = rival.as_ref().map(|rival| rival.state);
-            let (now, timeout) = (self.platform.clock.now(), self.config.election_timeout);
-            decision = grace.apply(decide(&found.local, Some(&heard)), now, timeout);
-        }
-        repair.close_own().await;
-        self.act(decision, found, &heard, rival).await
     }
 
-    async fn act(
-        &mut self,
-        decision: Decision,
-        Found { mut known, founders, opened, local }: Found,
-        heard: &PeerResponses,
-        rival: Option<Rival>,
-    ) -> Result<Option<(Known, Opened)>, Fatal> {
-        let disk = &*self.platform.disk;
-        if local.is_forced && local.stored == Stored::Empty {
-            tracing::warn!("--force-new-cluster has no effect: the data directory is empty");
-            self.dir.mark(&[Marker::Forced]).await?;
-        }
-        let mut opened = match (decision.clone(), opened, rival) {
-            (Decision::Removed(by), ..) => return Err(Fatal::Removed { by }),
-            (Decision::NotForced(why), ..) => return Err(Fatal::NotForced(why)),
-            (Decision::DiskLost(peer, life), ..) => {
-                probe!("wiped member does not bootstrap");
-                Known::of_cluster(known.identity, local.members).keep_members(disk).await?;
-                return Err(Fatal::DiskLost { peer, life });
+    fn open(&mut self) {
+        let Record { identity, phase, state, .. } = self.record;
+        let reading = match phase {
+            // Opening would truncate a damaged tail. Without the markers, an earlier release may have replaced the WAL.
+            Phase::WalDamaged | Phase::SettingAside(_) if self.has_markers() => Reading::StateOnly,
+            Phase::WalDamaged | Phase::SettingAside(_) | Phase::Installing | Phase::Erasing => {
+                Reading::Separately
             }
-            (Decision::Join, opened, Some(rival)) => {
-                self.close(opened).await;
-                self.join(&local, rival).await?;
-                return Ok(None);
-            }
-            (_, opened, _) => opened.expect("a member without a WAL must wait or be repaired"),
+            _ if state.is_some() && phase != Phase::OldCopy => Reading::Separately,
+            _ => Reading::Together,
         };
-        match decision {
-            Decision::Force => {
-                tracing::warn!("--force-new-cluster: removing all other members from the cluster");
-                opened.force(&mut known, self.platform.entropy.next_u64()).await?;
-                self.dir.mark(&[Marker::Forced]).await?;
-            }
-            Decision::Resume { floor, term } => {
-                probe!("member resumes from an old data directory");
-                tracing::warn!(
-                    index = floor.index,
-                    "no quorum has intact data: resuming from an old copy to elect the voter with the newest log"
-                );
-                let known_ranks =
-                    heard.responses.values().map(|(standing, _)| standing.life.disks_lost());
-                opened.resume(floor, term, known_ranks.max().unwrap_or(0), local.id).await?;
-                // The `LogLost` marker stays until the member has caught up.
-                self.dir.clear(&[Marker::LogUnread, Marker::Forked]).await?;
-                return Ok(Some((known, opened)));
-            }
-            _ if opened.is_fresh() && known.joins => {
-                fact(Fact::BeginsNewLog);
-                known.keep_members(disk).await?;
-            }
-            _ => founders.keep(disk, opened.is_fresh()).await?,
-        }
-        self.dir.clear(&Marker::FINDINGS).await?;
-        Ok(Some((known, opened)))
+        self.emit([Effect::Open(identity, reading)]);
     }
 
-    /// Sets any data aside, clears the data directory, and initializes it for this member's identity in `rival`.
-    async fn join(&mut self, local: &Local, rival: Rival) -> Result<(), Fatal> {
-        tracing::warn!(identity = %rival.identity, "joining another cluster that lists this member's peer URL");
-        self.joined = Some(rival.state.has_leader());
-        if local.stored == Stored::Intact {
-            self.dir.mark(&[Marker::Superseded]).await?;
+    fn on_opened(&mut self, contents: Contents) {
+        self.contents = contents;
+        if !self.has_markers()
+            && self.contents.log.is_read()
+            && self.contents.boot != self.record.boot
+        {
+            // An earlier release has run here. It changed the markers, but not the record.
+            self.record =
+                Record { boot: self.contents.boot, ..Record::import(&self.files, &self.flags) };
+            self.save();
+            return self.emit([Effect::List]);
         }
-        if local.has_data {
-            self.dir.set_aside(true).await?;
+        self.record.is_forced &= self.flags.forces;
+        self.load_members();
+        let is_empty = self.contents.log == Part::Absent && self.contents.state == Part::Absent;
+        if self.contents.log == Part::Absent && planted!("lost_wal_resumes_from_snapshot")
+            || is_empty && self.is_alone() && planted!("sole_voter_founds_again")
+        {
+            self.record.phase = Phase::Blank;
+            return self.begin_blank();
         }
-        self.dir.forget_member().await?;
-        Known::of_cluster(rival.identity, rival.members).keep_members(&*self.platform.disk).await
-    }
-
-    /// Clears the data directory if a joining member without a WAL is reported as removed. It may have been given the
-    /// id of a removed predecessor at the same URL, so the next boot must look up its id again.
-    async fn start_over(&mut self, fatal: Fatal) -> Fatal {
-        let has_log = self.dir.has(Marker::Removed)
-            || self.dir.has(Marker::LogLost) && !self.dir.has(Marker::LogDamaged);
-        if !self.config.joins || has_log || !matches!(fatal, Fatal::Removed { .. }) {
-            return fatal;
-        }
-        let emptied = async {
-            let disk = &self.platform.disk;
-            let identity = MembersFile::read(&**disk).await.and_then(|kept| kept.identity);
-            let has_state = match identity.filter(|_| self.dir.has_state()) {
-                Some(identity) => {
-                    Repair::new(self.config, self.platform, self.port, identity)
-                        .has_data(&self.dir)
-                        .await
-                }
-                None => false,
-            };
-            if has_state {
-                self.dir.set_aside(true).await?;
+        let has_log = self.contents.loss != Some(Loss::Log);
+        self.record.phase = match self.record.phase {
+            Phase::Blank if is_empty => return self.begin_blank(),
+            Phase::SettingAside(slot) => {
+                self.set_aside_all(slot);
+                return self.emit([Effect::List]);
             }
-            self.dir.forget_member().await
+            Phase::Erasing if !self.contents.data.has_writes => {
+                self.erase();
+                return self.emit([Effect::List]);
+            }
+            Phase::Erasing => Phase::Conflict(Record::unknown_peer(self.record.identity)),
+            Phase::Blank | Phase::Wiped | Phase::WalUnread if has_log => Phase::Active,
+            Phase::Blank | Phase::Active if !has_log => Phase::WalUnread,
+            phase => phase,
         };
-        emptied.await.err().unwrap_or(Fatal::StartsAnew(Box::new(fatal)))
+        self.begin_used();
+    }
+
+    fn on_surveyed(&mut self, round: Round) {
+        let keeps_replies = self.record.phase == Phase::Blank;
+        let data = self.peers.note(round, keeps_replies, self.flags.election_timeout);
+        if self.running.is_some() {
+            self.watch_callers(data);
+        } else if self.record.phase == Phase::Blank || !self.record.has_ids() {
+            self.decide_blank();
+        } else {
+            self.decide_used();
+        }
+    }
+
+    fn on_booted(&mut self, boot: BootId) {
+        self.running = Some(boot);
+        self.record.is_forced = self.flags.forces;
+        // A member that resumes from an old copy stays one until it has caught up.
+        if self.record.phase != Phase::OldCopy {
+            self.record.phase = Phase::Active;
+        }
+        self.save();
+        if self.listed_in_file().is_none() {
+            self.save_members();
+        }
+        let (identity, founders) = (self.record.identity, self.record.founders.clone());
+        self.emit([Effect::Serve { identity, founders, members: self.members.clone() }]);
+        self.peers.reset();
+        self.emit([Effect::Listen]);
+    }
+
+    fn on_caught_up(&mut self) {
+        self.record.phase = Phase::Active;
+        self.save();
+        self.watch_callers(None);
+    }
+
+    /// Records what the next process must repair. A starting member records nothing: the next one finds the same.
+    fn on_failed(&mut self, failure: Failure, data: Option<Data>) {
+        if self.running.is_none() {
+            let exit = if failure == Failure::Other { Exit::Fail } else { Exit::Restart };
+            return self.emit([Effect::Exit(exit)]);
+        }
+        if let Some(data) = data {
+            self.update(data);
+        }
+        let phase = self.record.phase;
+        self.record.phase = match failure {
+            Failure::Other => return self.emit([Effect::Exit(Exit::Fail)]),
+            Failure::WalUnreadable | Failure::WalDamaged if !self.others_have_quorum() => {
+                return self.emit([Effect::Exit(Exit::BeyondHelp)]);
+            }
+            Failure::Removed => Phase::Removed,
+            Failure::OldCopy(by) if self.is_alone() => Phase::Conflict(self.peer(by)),
+            Failure::OldCopy(_) => Phase::OldCopy,
+            Failure::Forked if phase == Phase::Active => Phase::Forked,
+            Failure::WalUnreadable if phase == Phase::Active => Phase::WalUnread,
+            Failure::WalDamaged => Phase::WalDamaged,
+            Failure::Forked | Failure::WalUnreadable => phase,
+            Failure::State(fault) => {
+                self.record.state = Some(fault);
+                phase
+            }
+        };
+        self.save();
+        let exit = if failure == Failure::Removed { Exit::Fail } else { Exit::Restart };
+        self.emit([Effect::Exit(exit)]);
+    }
+
+    fn update(&mut self, data: Data) {
+        if !data.members.is_empty() {
+            self.members.clone_from(&data.members);
+        }
+        self.contents.data = data;
+    }
+
+    /// Takes the members from the WAL and the store if they can be trusted, and otherwise from the small files.
+    fn load_members(&mut self) {
+        self.find_founders(&self.contents.founders.clone());
+        let is_unchanged = self.contents.is_sound && !self.record.founders.is_empty();
+        self.members = match self.listed_in_file() {
+            _ if !self.contents.data.members.is_empty() => &self.contents.data.members,
+            Some(listed) if !is_unchanged => listed,
+            _ => &self.record.founders,
+        }
+        .clone();
+        self.find_founders(&self.members.clone());
+    }
+
+    /// Recognises the initial members by their ids, which hash to the cluster id. No entry names them as voters.
+    fn find_founders(&mut self, members: &[MemberRecord]) {
+        let ids: Vec<_> = members.iter().map(|it| it.id).collect();
+        if self.record.founders.is_empty()
+            && ids.contains(&self.id())
+            && cluster_id(ids) == self.record.identity.cluster_id
+        {
+            self.record.founders = members.to_vec();
+        }
+    }
+
+    fn set_members(&mut self, members: Vec<MemberRecord>) {
+        self.find_founders(&members);
+        self.members = members;
+    }
+
+    fn listed_in_file(&self) -> Option<&Vec<MemberRecord>> {
+        let file = self.files.members.as_ref()?;
+        let is_own = file.identity.is_none_or(|it| it == self.record.identity);
+        (is_own && !file.members.is_empty()).then_some(&file.members)
+    }
+
+    fn has_markers(&self) -> bool {
+        self.files.markers == self.record.markers()
+    }
+
+    /// Makes the record durable, if it has changed.
+    fn save(&mut self) {
+        // Only a record with markers needs the boot, so a healthy restart writes nothing.
+        if !self.record.markers().is_empty() {
+            let read = self.contents.log.is_read().then_some(self.contents.boot);
+            self.record.boot = self.running.or(read).unwrap_or(self.record.boot);
+        }
+        if self.files.record.as_ref() != Some(&self.record) || !self.has_markers() {
+            self.files.record = Some(self.record.clone());
+            self.files.markers = self.record.markers();
+            self.emit([Effect::Save(self.record.clone())]);
+        }
+    }
+
+    fn save_members(&mut self) {
+        let Record { identity, founders, .. } = self.record.clone();
+        let file =
+            MembersFile { founders, members: self.members.clone(), identity: Some(identity) };
+        // A new member replays lists from before its addition, in which another member may have its peer URL.
+        if self.is_listed(self.id()) && self.files.members.as_ref() != Some(&file) {
+            self.files.members = Some(file.clone());
+            self.emit([Effect::SaveMembers(file)]);
+        }
+    }
+
+    /// Empties a directory that has never held a write, and returns to the ids in the flags.
+    fn erase(&mut self) {
+        let Files { record, members, has_log, has_state, .. } = &self.files;
+        if record.is_some() || members.is_some() || *has_log || *has_state {
+            self.emit([Effect::Erase]);
+        }
+        self.files = Files { free_slot: self.files.free_slot, ..Files::default() };
+        self.record = Record::blank(&self.flags);
+        self.contents = Contents::default();
+        self.members.clone_from(&self.record.founders);
+    }
+
+    fn boot(&mut self, how: Boot) {
+        let Record { identity, founders, .. } = self.record.clone();
+        self.emit([Effect::Boot { how, identity, founders, members: self.members.clone() }]);
+    }
+
+    fn wait(&mut self, reason: Wait) {
+        self.emit([Effect::Wait(reason)]);
+        self.retry();
+    }
+
+    fn retry(&mut self) {
+        self.emit([Effect::Sleep(RETRY_DELAY)]);
+        self.survey();
+    }
+
+    fn wait_for_room(&mut self) {
+        self.needs_room = true;
+        self.emit([Effect::Wait(Wait::SetAsideFull), Effect::Sleep(POLL_DELAY), Effect::List]);
+    }
+
+    fn exit(&mut self, exit: Exit) {
+        self.emit([Effect::Exit(exit)]);
+    }
+
+    fn emit(&mut self, effects: impl IntoIterator<Item = Effect>) {
+        self.effects.extend(effects);
+    }
+
+    fn id(&self) -> NodeId {
+        self.record.identity.member_id
+    }
+
+    fn is_listed(&self, id: NodeId) -> bool {
+        self.members.iter().any(|it| it.id == id)
+    }
+
+    fn voters(&self) -> impl Iterator<Item = NodeId> {
+        self.members.iter().filter(|it| !it.is_learner).map(|it| it.id)
+    }
+
+    fn other_voters(&self) -> impl Iterator<Item = NodeId> {
+        self.voters().filter(|id| *id != self.id())
+    }
+
+    fn quorum(&self) -> usize {
+        self.voters().count() / 2 + 1
+    }
+
+    fn others_have_quorum(&self) -> bool {
+        self.other_voters().count() >= self.quorum()
+    }
+
+    fn is_alone(&self) -> bool {
+        self.voters().eq([self.id()])
+    }
+
+    /// Returns whether `--force-new-cluster` is set and has not been applied yet.
+    fn is_forcing(&self) -> bool {
+        self.flags.forces && !self.record.is_forced
     }
 }
-
-fn log_ids(identity: Identity) {
-    tracing::info!(
-        member = format_args!("{:x}", identity.member_id),
-        cluster = format_args!("{:x}", identity.cluster_id),
-        "determined the member and cluster ids"
-    );
-}
-
-#[cfg(not(madsim))]
-#[cfg(test)]
-mod tests;

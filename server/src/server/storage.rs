@@ -1,11 +1,8 @@
 //! Opens the WAL and the store, and checks that they are consistent with each other.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use futures_util::future::join;
 use mettle_core::command::{
-    Body, Command, Header, Lineage, MemberChangeKind, MemberRecord, ProposalId,
+    Body, Command, Header, Lineage, MemberChange, MemberChangeKind, MemberRecord, ProposalId,
 };
 use mettle_core::config::Config;
 use mettle_core::consensus::types::{
@@ -17,9 +14,10 @@ use mettle_core::identity::{BootId, Identity};
 use mettle_core::internal::{
     AdvertisedStateInternals as _, CommandInternals as _, LineageInternals as _,
 };
-use mettle_core::mvcc::{Cluster, Store};
+use mettle_core::mvcc::Store;
 use mettle_core::node::handle::PolicyAge;
 use mettle_core::node::integrity::markers_in;
+use mettle_core::node::membership::initial_members;
 use mettle_core::node::{Fatal, storage::sim_report, storage::snapshot};
 use mettle_core::peer::{
     AdvertisedState, BootState, FirstIncarnations, History, KnownPeers, PeerRegistry, Position,
@@ -28,8 +26,7 @@ use mettle_core::peer::{
 use mettle_core::platform::Platform;
 use mettle_core::wal::{self, Recovered, Wal};
 
-use super::identity_lookup::{Known, changes_in};
-use super::kind_check;
+use super::startup::Boot;
 use crate::planted;
 use crate::probe::{self, Fact};
 
@@ -38,8 +35,8 @@ pub(super) struct Opened {
     wal: Wal,
     pub(super) store: Store,
     pub(super) stored: Stored,
-    /// The incarnation and boot count of the previous process.
-    before: BootId,
+    /// The last boot in the WAL.
+    boot: BootId,
     /// If the member resumes from an old copy, the newest log position among all voters. It votes for no older log.
     vote_floor: Option<Position>,
 }
@@ -56,68 +53,67 @@ pub(super) struct Storage {
 }
 
 impl Opened {
-    pub(super) async fn open(
+    /// Opens the WAL and the store for a first start, and creates what is missing.
+    pub(super) async fn create(
         config: &Config,
         platform: &Platform,
-        known: &mut Known,
+        identity: Identity,
     ) -> Result<Opened, Fatal> {
-        let identity = known.identity;
-        let log = open_log(config, platform, identity);
-        let state = snapshot::open_state(platform, identity, config.limits.store);
-        let has_log = wal::owner(&*platform.disk).await.is_ok_and(|owner| owner.is_some());
-        let (log, store) = if has_log {
-            // Both are slow and independent, so open them concurrently.
-            join(log, state).await
-        } else {
-            // Create the WAL first: its header identifies the member that owns the data directory.
-            (Ok(log.await?), state.await)
-        };
-        let (mut wal, recovered) = log?;
+        // Create the WAL first: its header identifies the member that owns the data directory.
+        let (mut wal, recovered) = open_log(config, platform, identity).await?;
         report_recovered(&recovered);
-        let store = store?;
+        let store = snapshot::open_state(platform, identity, config.limits.store).await?;
         store.tell_standing();
-        let before = recovered.life;
-        let is_fresh = recovered.is_fresh();
-        let applied = store.applied().index;
-        let has_lost_log = is_fresh && applied > 0;
-        let has_lost_log =
-            if planted!("lost_wal_resumes_from_snapshot") { false } else { has_lost_log };
-        if has_lost_log {
-            // Even if the store came from a snapshot, the member has voted or acknowledged entries that this WAL lacks.
-            return Err(Fatal::LogBehindState { applied, last: 0 });
-        }
-        let is_lost = is_fresh && known.has_applied_change;
-        let is_lost = if planted!("grown_cluster_founded_again") { false } else { is_lost };
-        if is_lost {
-            // The store stays empty until its first checkpoint, but the `members` file is written at once.
-            return Err(Fatal::LogLost);
-        }
-        if is_fresh && known.overrides_flags {
-            // This member has never run, so no membership change explains the difference.
-            return Err(known.is_another(config));
-        }
-        let start = recovered.snapshot.index;
-        if applied < start {
-            if planted!("members_from_wal_without_state") {
-                known.learn(config, &store, &recovered.entries, recovered.hard_state.commit)?;
-                known.check_urls(config)?;
+        let boot = recovered.life;
+        let stored = reconcile(recovered, &store, &mut wal).await?;
+        Ok(Opened::new(wal, store, stored, boot))
+    }
+
+    pub(super) fn new(wal: Wal, store: Store, stored: Stored, boot: BootId) -> Opened {
+        Opened { wal, store, stored, boot, vote_floor: None }
+    }
+
+    /// Durably records the member's next boot in the WAL.
+    pub(super) async fn boot(
+        &mut self,
+        how: Boot,
+        founders: &[MemberRecord],
+        platform: &Platform,
+    ) -> Result<BootId, Fatal> {
+        self.assume(founders);
+        match how {
+            Boot::First | Boot::Again => {}
+            Boot::Force(members) => self.force(members, platform.entropy.next_u64()).await?,
+            Boot::Resume { floor, term, disks_lost } => {
+                self.resume(floor, term, disks_lost).await?
             }
-            // Check this before reading the membership: with entries missing, it could include removed members.
-            return Err(Fatal::StateBehindLog { applied, start });
         }
-        check_life(&store, identity, before)?;
-        let membership =
-            known.learn(config, &store, &recovered.entries, recovered.hard_state.commit)?;
-        known.check_machine(config, platform, recovered.hard_state.commit.max(applied)).await?;
-        kind_check::check(&store, &recovered.entries)?;
-        let stored = stored(recovered, membership, &store, &mut wal).await?;
-        Ok(Opened { wal, store, stored, before, vote_floor: None })
+        self.boot = match self.boot.incarnation {
+            // Incarnation 0 is reserved to mean "none".
+            0 => BootId { incarnation: platform.entropy.next_u64().max(1), boot: 1 },
+            _ => BootId { boot: self.boot.boot + 1, ..self.boot },
+        };
+        self.wal.begin_life(self.boot).await?;
+        Ok(self.boot)
+    }
+
+    /// Makes the initial members the voters, if the store has none yet. A joining member passes none: it is not a voter
+    /// until its own log says so, or two new members could elect each other.
+    pub(super) fn assume(&mut self, founders: &[MemberRecord]) {
+        if self.stored.snapshot.membership.voters.is_empty() {
+            self.stored.snapshot.membership = initial_members::membership(founders);
+        }
     }
 
     /// Applies `--force-new-cluster`: starts a new term whose entries remove all other members. All existing entries
     /// become committed, since their clients may have received an acknowledgment.
-    pub(super) async fn force(&mut self, known: &mut Known, nonce: u64) -> Result<(), Fatal> {
-        let (own, change) = known.stand_alone();
+    async fn force(&mut self, members: Vec<MemberRecord>, nonce: u64) -> Result<(), Fatal> {
+        let own = self.store.identity().member_id;
+        let record = members.iter().find(|it| it.id == own && members.len() > 1).cloned();
+        let change = record.map(|record| {
+            let kind = MemberChangeKind::Alone(MemberRecord { is_learner: false, ..record });
+            MemberChange { kind, founders: members, is_strict: false, learners_max: 0 }
+        });
         let (term, index) = (self.stored.hard_state.term + 1, self.last_index() + 1);
         let History { mut lineage, committed, .. } = self.history();
         let marker = lineage.force(term, index, nonce, committed.index);
@@ -139,22 +135,22 @@ impl Opened {
             .chain(self.store.latest_proposals())
             .filter(|id| id.member == own)
             .map(|id| id.boot);
-        self.before.boot = boots.fold(self.before.boot, u64::max);
+        self.boot.boot = boots.fold(self.boot.boot, u64::max);
         let commit = index - 1 + entries.len() as u64;
         self.append(HardState { term, vote: own, commit }, entries).await
     }
 
     /// Lets a member with an old copy of its data take part again, as if the cluster had readmitted it. `term` is the
     /// highest term among the peers, and `disks_lost` the highest rejoin count that they know for this member.
-    pub(super) async fn resume(
-        &mut self,
-        floor: Position,
-        term: u64,
-        disks_lost: u64,
-        own: NodeId,
-    ) -> Result<(), Fatal> {
+    async fn resume(&mut self, floor: Position, term: u64, disks_lost: u64) -> Result<(), Fatal> {
+        crate::probe!("member resumes from an old data directory");
+        tracing::warn!(
+            index = floor.index,
+            "no quorum has intact data: resuming from an old copy to elect the voter with the newest log"
+        );
+        let own = self.store.identity().member_id;
         // Raise the rejoin count by two: a rejoin request that is still in flight may take the next value.
-        self.before.boot = (self.before.disks_lost().max(disks_lost) + 2) << 32;
+        self.boot.boot = (self.boot.disks_lost().max(disks_lost) + 2) << 32;
         self.vote_floor = Some(floor);
         // Move to a new term, because the member may have voted in any term so far.
         let HardState { term: stored, commit, .. } = self.stored.hard_state;
@@ -169,53 +165,10 @@ impl Opened {
         Ok(self.wal.sync().await?)
     }
 
-    /// Returns the incarnation and boot count of the previous process.
-    pub(super) fn life(&self) -> BootId {
-        self.before
-    }
-
-    /// Returns whether the store or the WAL contains a client write.
-    pub(super) fn has_data(&self) -> bool {
-        let is_write = |command: &Bytes| {
-            Command::decode(command).is_ok_and(|it| {
-                it.body.is_write() || matches!(it.body, mettle_core::command::Body::Auth(_))
-            })
-        };
-        self.store.has_data() || self.stored.entries.iter().filter_map(command_of).any(is_write)
-    }
-
-    pub(super) fn history(&self) -> History {
+    fn history(&self) -> History {
         let Stored { hard_state, snapshot, entries, .. } = &self.stored;
         let lineage = markers_in(entries).last().unwrap_or_else(|| self.store.lineage());
         history(lineage, snapshot, entries, hard_state.commit.max(self.store.applied().index))
-    }
-
-    /// Returns whether the store or the WAL contains this member's removal.
-    pub(super) fn is_removed(&self) -> bool {
-        let own = self.store.identity().member_id;
-        self.cluster().members.removed.contains(&own)
-            || changes_in(&self.stored.entries)
-                .iter()
-                .any(|it| it.kind == MemberChangeKind::Remove(own))
-    }
-
-    /// Returns whether no process has used this WAL before.
-    pub(super) fn is_fresh(&self) -> bool {
-        self.before.incarnation == 0
-    }
-
-    /// Returns the cluster metadata in the store.
-    pub(super) fn cluster(&self) -> Arc<Cluster> {
-        self.store.cluster()
-    }
-
-    /// Returns the voters in the store, or those among `listed` if the store does not name this member yet.
-    pub(super) fn voters(&self, listed: &[MemberRecord]) -> Vec<NodeId> {
-        let (cluster, own) = (self.cluster(), self.store.identity().member_id);
-        if cluster.membership.everyone().contains(&own) {
-            return cluster.membership.voters.clone();
-        }
-        listed.iter().filter(|member| !member.is_learner).map(|member| member.id).collect()
     }
 
     /// Builds the peer registry from the store and from the known-peers file, whose contents are `met`.
@@ -232,7 +185,7 @@ impl Opened {
         let shown = AdvertisedState::new(random, report, self.vote_floor).of_kind(kind);
         let register = PeerRegistry::new(KnownPeers::new(met)).showing(shown);
         register.note_proposals(self.store.latest_proposals());
-        let cluster = self.cluster();
+        let cluster = self.store.cluster();
         register.publish(cluster.lives());
         register.remove(&cluster.members.removed);
         register.set_empty(self.last_index() == 0);
@@ -245,37 +198,26 @@ impl Opened {
         register
     }
 
-    fn last_index(&self) -> u64 {
+    pub(super) fn last_index(&self) -> u64 {
         let start = self.stored.snapshot.index;
         self.stored.entries.last().map_or(start, |entry| entry.index)
     }
 
-    /// Durably records the member's next boot in the WAL, and creates the Raft core.
-    pub(super) async fn begin(
-        self,
-        core: consensus::types::Config,
-        platform: &Platform,
-    ) -> Result<Storage, Fatal> {
+    /// Creates the Raft core, after [`Opened::boot`].
+    pub(super) fn into_storage(self, core: consensus::types::Config) -> Storage {
         let last_index = self.last_index();
-        let Opened { mut wal, store, stored, before, .. } = self;
+        let Opened { wal, store, stored, boot: life, .. } = self;
         let markers = markers_in(&stored.entries).collect();
         let mut commands = stored.entries.iter().filter_map(command_of);
         let policy_age = PolicyAge::new(commands.any(|command| Command::is_auth(command)));
-        let life = if before.incarnation == 0 {
-            // Incarnation 0 is reserved to mean "none".
-            BootId { incarnation: platform.entropy.next_u64().max(1), boot: 1 }
-        } else {
-            BootId { boot: before.boot + 1, ..before }
-        };
         let beginning = BootState { life, term: stored.hard_state.term, last_index };
-        wal.begin_life(life).await?;
         sim_report::opened(&store, &stored);
         tracing::info!(%life, term = beginning.term, last_index, "opened storage: starting Raft");
-        Ok(Storage { wal, store, core: Core::new(core, stored), beginning, markers, policy_age })
+        Storage { wal, store, core: Core::new(core, stored), beginning, markers, policy_age }
     }
 }
 
-fn command_of(entry: &Entry) -> Option<&Bytes> {
+pub(super) fn command_of(entry: &Entry) -> Option<&Bytes> {
     match &entry.payload {
         Payload::Command(command) | Payload::Membership { command, .. } => Some(command),
         Payload::Empty => None,
@@ -336,7 +278,7 @@ pub(super) async fn begin_log(
 }
 
 /// Reports the recovered WAL to the simulator, if one is attached.
-fn report_recovered(recovered: &Recovered) {
+pub(super) fn report_recovered(recovered: &Recovered) {
     if !probe::is_heard() {
         return;
     }
@@ -360,8 +302,11 @@ fn check_life(store: &Store, own: Identity, log: BootId) -> Result<(), Fatal> {
     Ok(())
 }
 
-/// Checks and reconciles a WAL and a store as startup does, for the simulator's copies of a member's files.
-#[cfg(madsim)]
+/// Checks a WAL against a store, and returns the initial state for the Raft core.
+///
+/// # Errors
+/// When one of them is older than the other allows.
+#[cfg_attr(not(madsim), expect(unreachable_pub, reason = "only the simulated build exports it"))]
 pub async fn reconcile(
     recovered: Recovered,
     store: &Store,

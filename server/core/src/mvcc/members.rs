@@ -23,11 +23,6 @@ pub struct Members {
 }
 
 impl Members {
-    /// Returns whether `id` is listed as a current or a removed member.
-    pub(crate) fn mentions(&self, id: u64) -> bool {
-        self.known.contains_key(&id) || self.removed.contains(&id)
-    }
-
     /// Returns the current members, or the initial members `founders` if the membership has never changed.
     fn or(&self, founders: &[MemberRecord]) -> BTreeMap<u64, MemberRecord> {
         if self.known.is_empty() {
@@ -282,7 +277,7 @@ mod tests {
         let changes = [Add(record(4, true)), Remove(4), Remove(3)].map(change);
         let members = cluster(3).replay_changes(&changes);
         assert!(members.known.keys().eq([&1, &2]));
-        assert!((1..=4).all(|id| members.mentions(id)) && !members.mentions(5));
+        assert!(members.removed.iter().eq([&3, &4]));
     }
 
     #[test]

@@ -169,7 +169,7 @@ fn salt(revision: Revision) -> [u8; 12] {
 }
 
 /// Encodes `value`, prefixed with a CRC32C over `salt` and the encoding. The salt identifies where the value belongs.
-pub(crate) fn seal<T: Serialize>(salt: &[u8], value: &T) -> Vec<u8> {
+pub fn seal<T: Serialize>(salt: &[u8], value: &T) -> Vec<u8> {
     let mut sealed = encoding::behind(4, value);
     let crc = crc32c::crc32c_append(crc32c::crc32c(salt), &sealed[4..]);
     sealed[..4].copy_from_slice(&crc.to_le_bytes());

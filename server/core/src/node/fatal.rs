@@ -143,7 +143,7 @@ pub enum Fatal {
         start: u64,
     },
     /// The data directory has been used, but the WAL is missing or empty.
-    #[error("there is a state file but no WAL: the WAL was lost, or its disk is not mounted")]
+    #[error("the data directory has been used, but the WAL was lost, or its disk is not mounted")]
     LogLost,
     /// The WAL is lost, and the other members cannot form a quorum to readmit this one.
     #[error(

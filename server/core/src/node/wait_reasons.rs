@@ -7,7 +7,7 @@ use crate::log::log;
 use crate::probe::{Fact, fact};
 
 /// Interval at which a waiting member repeats its message.
-pub(crate) const REMIND_AFTER: Duration = Duration::from_secs(10);
+pub const REMIND_AFTER: Duration = Duration::from_secs(10);
 
 /// Why a member is not serving yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,19 +56,47 @@ pub enum Wait {
     )]
     Forked { peers: Vec<NodeId> },
     #[error(
-        "another cluster lists this member's peer URL, so it will not run as a single-member cluster. Once that \
-         cluster has a leader, this member will set its own data aside and rejoin it. To keep running alone, stop the \
-         other members and start once with --force-new-cluster"
+        "waiting for an operator: this member is the only voter in its own list, but {} has another history under the \
+         same cluster id. Each side may hold writes that the other lacks, so the data directory is kept as it is. To keep \
+         the other members' history, move this directory away and restart; if they have no quorum without this member, \
+         start one of them with --force-new-cluster instead. To keep this one, stop the other members and start this \
+         member with --force-new-cluster (once without the flag first, if it is already set)",
+        member(*.peer)
     )]
-    Superseded,
+    Conflict { peer: NodeId },
     #[error(
-        "this member's data is of a single-member cluster, but a cluster with the same id is still running and \
-         lists it. Stop the other members, or restore with a new --initial-cluster-token"
+        "waiting for an operator: a repair must set this member's data aside, but set-aside/ is full. Move its \
+         subdirectories out of the data directory"
     )]
-    Rival,
+    SetAsideFull,
+}
+
+/// Names a member. Earlier releases did not record which one, and that is 0.
+fn member(id: NodeId) -> String {
+    if id == 0 { "another member".to_owned() } else { format!("member {id:x}") }
 }
 
 impl Wait {
+    /// Returns the label of this reason in the metrics.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Wait::Leader { .. } => "no_leader",
+            Wait::Cluster | Wait::IdMismatch => "not_listed",
+            Wait::Witnesses { .. } | Wait::Joining { .. } => "first_start",
+            Wait::Log { .. } => "wal_lost",
+            Wait::OldCopy { .. } => "old_copy",
+            Wait::State => "state_lost",
+            Wait::Forked { .. } => "forked",
+            Wait::Conflict { .. } => "conflict",
+            Wait::SetAsideFull => "set_aside_full",
+        }
+    }
+
+    /// Returns the message with the remedy for a member of this kind.
+    pub fn explain(&self, kind: MemberKind) -> String {
+        format!("{self}{}", self.remedy(kind))
+    }
+
     /// Returns the advice that follows the message, which depends on what a member of this kind can do.
     fn remedy(&self, kind: MemberKind) -> String {
         let rules = kind.rules();
@@ -98,9 +126,11 @@ impl Wait {
                     rules.fork_remedy
                 )
             }
-            Wait::Cluster | Wait::IdMismatch | Wait::State | Wait::Superseded | Wait::Rival => {
-                String::new()
-            }
+            Wait::Cluster
+            | Wait::IdMismatch
+            | Wait::State
+            | Wait::Conflict { .. }
+            | Wait::SetAsideFull => String::new(),
         }
     }
 }
@@ -114,7 +144,7 @@ impl Reminder {
         let kind = std::mem::discriminant(wait);
         if self.0.is_none_or(|(at, said)| said != kind || now - at >= REMIND_AFTER) {
             self.0 = Some((now, kind));
-            log!(warn, "{wait}{}", wait.remedy(member));
+            log!(warn, "{}", wait.explain(member));
             fact(Fact::Other { what: "waits", number: 0 });
         }
     }

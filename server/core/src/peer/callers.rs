@@ -89,14 +89,6 @@ impl Callers {
         std::mem::take(&mut *self.0.0.lock().expect("lock poisoned")).into_values().collect()
     }
 
-    /// Like [`Callers::take`], but leaves the callers that are not wanted.
-    pub(crate) fn take_if(&self, is_wanted: impl Fn(&Caller) -> bool) -> Vec<Caller> {
-        let mut callers = self.0.0.lock().expect("lock poisoned");
-        let taken = callers.values().filter(|it| is_wanted(it)).cloned().collect();
-        callers.retain(|_, it| !is_wanted(it));
-        taken
-    }
-
     /// Waits until another member dials this one.
     pub async fn arrival(&self) {
         self.0.1.notified().await;

@@ -1,130 +1,225 @@
-//! What a starting member reports to its peers, and what it asks them.
+//! Whom a member asks, and what they have answered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use futures_util::future::join_all;
+use mettle_core::command::MemberRecord;
 use mettle_core::consensus::types::NodeId;
-use mettle_core::identity::BootId;
-use mettle_core::internal::CallersInternals as _;
-use mettle_core::node::membership::initial_members::others;
-use mettle_core::node::membership::known_peers_file;
-use mettle_core::peer::{self, BootState, Condition, PeerHello, Report};
+use mettle_core::identity::Identity;
+use mettle_core::peer::{Caller, Condition, History, PeerStatus, Position, Report, Roster};
 
-use super::{Found, Startup};
-use crate::server::decision::{PeerResponses, Stored};
-use crate::server::identity_lookup::{self, has_moved};
-use crate::server::rival_cluster::{Rival, RivalSearch};
-use crate::server::storage::Opened;
-use crate::{planted, probe};
+use super::{Contact, Data, Effect, Phase, Reply, Round, Startup};
 
-impl Startup<'_> {
-    /// Publishes on the peer port why this member is not taking part in Raft yet.
-    pub(super) async fn show(&self, Found { known, opened, local, .. }: &Found) {
-        let condition = match local.stored {
-            Stored::Empty => Condition::Empty,
-            Stored::OldCopy => Condition::OldCopy,
-            _ => Condition::Waiting,
-        };
-        let term = opened.as_ref().map_or(0, |opened| opened.stored.hard_state.term);
-        let report = Report {
-            condition,
-            term,
-            history: local.history.clone(),
-            members: local.members.clone(),
-        };
-        self.port.show(
-            known.identity,
-            report,
-            known_peers_file::read(&*self.platform.disk, known.identity).await,
-        );
+/// Maximum number of remembered callers. The oldest is dropped first.
+const CALLERS_MAX: usize = 16;
+/// No rule waits for longer, so time is not counted beyond this.
+const WAITED_MAX: Duration = Duration::from_mins(1);
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Peers {
+    /// A member whose stream was accepted does not dial again, so callers are remembered.
+    pub callers: Vec<Caller>,
+    /// The latest round's replies.
+    pub replies: Vec<Reply>,
+    /// The replies with a status, by member.
+    pub responses: BTreeMap<NodeId, Reply>,
+    pub awaited_by: BTreeSet<NodeId>,
+    asked: BTreeSet<Contact>,
+    pub round: usize,
+    pub took: Duration,
+    pub waited: Duration,
+    /// For how long peers with a leader have not listed this member.
+    pub unlisted: Duration,
+    /// `Some` once a blank directory has taken its ids from a peer; `true` if that peer had a leader.
+    pub source: Option<bool>,
+}
+
+impl Peers {
+    /// Forgets all but the callers.
+    pub(super) fn reset(&mut self) {
+        *self = Peers { callers: std::mem::take(&mut self.callers), ..Peers::default() };
     }
 
-    /// Queries all peers concurrently. `wanted` names the one that also receives a rejoin request.
-    pub(super) async fn survey(
-        &self,
-        found: &mut Found,
-        heard: &mut PeerResponses,
-        wanted: Option<(NodeId, BootId)>,
-    ) {
-        let (identity, local) = (found.known.identity, &mut found.local);
-        // An intact sole voter decides without its learners, so an unreachable one must not delay it.
-        let is_decided = local.stored == Stored::Intact && !local.is_forced;
-        let is_decided = if planted!("sole_voter_waits_for_learner") { false } else { is_decided };
-        if is_decided {
-            return;
+    /// Records a round. Earlier responses stay valid for a blank directory, which has promised nothing since.
+    pub(super) fn note(
+        &mut self,
+        round: Round,
+        is_blank: bool,
+        election_timeout: Duration,
+    ) -> Option<Data> {
+        (self.round, self.took) = (round.number, round.took);
+        self.waited = (self.waited + round.took).min(WAITED_MAX);
+        for caller in round.callers {
+            self.callers.retain(|it| it.url != caller.url);
+            self.callers.push(caller);
         }
-        let peers = others(&*self.platform.net, &local.members, local.id);
-        let ask = async |(&to, &addr)| {
-            let life =
-                wanted.filter(|(asked, _)| *asked == to).map(|(_, life)| life).unwrap_or_default();
-            let own = PeerHello { identity, beginning: BootState { life, ..BootState::default() } };
-            Some((to, peer::query(self.platform, own, to, addr).await.ok()?))
-        };
-        let mut responses = BTreeMap::new();
-        for (from, reply) in join_all(peers.iter().map(ask)).await.into_iter().flatten() {
-            heard.awaited_by.extend(reply.is_awaited.then_some(from));
-            responses.insert(from, (reply.status, reply.report));
+        self.callers.drain(..self.callers.len().saturating_sub(CALLERS_MAX));
+        if !is_blank {
+            self.responses.clear();
         }
-        if local.is_forced {
-            // A peer that has removed this member sends no report, but still answers this request.
-            let asked = peers.values().map(|addr| peer::query_members(self.platform, *addr));
-            heard.has_leader =
-                join_all(asked).await.into_iter().flatten().any(|(roster, has_leader)| {
-                    has_leader && roster.cluster_id == identity.cluster_id
-                });
+        for reply in round.replies.iter().filter(|it| it.status.is_some()) {
+            self.responses.extend(reply.from.id.map(|id| (id, reply.clone())));
+            // A silent voter is the better witness, so give it time to respond.
+            let counts = reply.is_awaited && self.waited >= 2 * election_timeout;
+            self.awaited_by.extend(reply.from.id.filter(|_| counts));
         }
-        let should_refresh = matches!(local.stored, Stored::Empty | Stored::Lost | Stored::OldCopy);
-        let should_refresh =
-            if planted!("wiped_member_asks_known_only") { false } else { should_refresh };
-        if should_refresh {
-            // For an initial member without data, `find_rival` examines the unknown peers that have connected.
-            let is_founder = local.stored == Stored::Empty && !found.known.joins;
-            let callers = self
-                .port
-                .callers()
-                .take_if(|it| !is_founder || has_moved(it, identity, &local.members));
-            if let Some(members) =
-                identity_lookup::current(self.platform, identity, &peers, &responses, callers).await
-                && members != local.members
-            {
-                probe!("recovering member updates its peer list");
-                local.members = members;
+        self.replies = round.replies;
+        round.data
+    }
+
+    /// Returns the latest member lists, with the replies that they came in.
+    pub(super) fn rosters(&self) -> impl Iterator<Item = (&Reply, &Roster)> {
+        self.replies.iter().filter_map(|reply| Some((reply, reply.roster.as_ref()?)))
+    }
+
+    /// Returns one of `candidates`, another in each round.
+    pub(super) fn pick(&self, candidates: &[&Reply]) -> Option<Contact> {
+        Some(candidates.get(self.round % candidates.len().max(1))?.from.clone())
+    }
+}
+
+impl Reply {
+    pub(super) fn status(&self) -> PeerStatus {
+        self.status.unwrap_or_default()
+    }
+
+    pub(super) fn history(&self) -> Option<&History> {
+        self.report.as_ref().map(|report| &report.history)
+    }
+
+    pub(super) fn committed(&self) -> Option<Position> {
+        self.history().map(|history| history.committed)
+    }
+
+    /// Earlier releases send no report, and respond only while they serve.
+    pub(super) fn condition(&self) -> Condition {
+        self.report.as_ref().map_or(Condition::Serving, |report| report.condition)
+    }
+
+    /// Returns whether the peer takes part in Raft with an intact WAL.
+    pub(super) fn is_running(&self) -> bool {
+        matches!(self.condition(), Condition::Serving | Condition::Leaderless)
+    }
+
+    /// Returns whether the peer's list may be news. A peer without a leader may lag behind for good.
+    pub(super) fn is_informed(&self) -> bool {
+        self.has_leader || self.committed().is_none_or(|it| it.index > 0)
+    }
+}
+
+/// Returns the member that has exactly these peer URLs, ignoring trailing slashes.
+pub(super) fn owner_of(members: &[MemberRecord], urls: &[String]) -> Option<NodeId> {
+    fn set(urls: &[String]) -> BTreeSet<&str> {
+        urls.iter().map(|url| url.trim_end_matches('/')).collect()
+    }
+    members.iter().find(|it| set(&it.peer_urls) == set(urls)).map(|it| it.id)
+}
+
+pub(super) fn lists(roster: &Roster, id: NodeId) -> bool {
+    roster.members.iter().any(|it| it.id == id)
+}
+
+impl Startup {
+    /// Returns the peers that every waiting phase asks, at all their URLs: the members, those in the latest lists, the
+    /// callers, and those in the flags.
+    pub(super) fn contacts(&self) -> BTreeSet<Contact> {
+        let reported = self.own_rosters().flat_map(|(_, roster)| &roster.members);
+        let mut contacts =
+            self.contacts_of(self.members.iter().chain(reported), &self.peers.callers);
+        for url in &self.flags.other_urls {
+            if contacts.iter().all(|it| it.url != *url) {
+                contacts.insert(Contact { url: url.clone(), id: None });
             }
         }
-        // Earlier responses stay valid for a member without data, which has not voted or acknowledged anything since.
-        if local.stored != Stored::Empty {
-            heard.responses.clear();
-        }
-        heard.responses.extend(responses);
+        contacts
     }
 
-    pub(super) async fn find_rival(
+    pub(super) fn contacts_of<'a>(
         &self,
-        Found { known, opened, local, .. }: &Found,
-    ) -> Option<Rival> {
-        let may_join = local.is_alone() || local.stored == Stored::Empty && !known.joins;
-        if !may_join || local.stored == Stored::Lost {
-            return None;
-        }
-        if local.is_alone() && !self.config.listen_peer.is_empty() {
-            self.platform.clock.sleep(peer::dial_period(self.config.election_timeout)).await;
-        }
-        let cluster = opened.as_ref().map(Opened::cluster).unwrap_or_default();
-        let (config, platform, identity) = (self.config, self.platform, known.identity);
-        let search = RivalSearch {
-            config,
-            platform,
-            identity,
-            members: &local.members,
-            applied: &cluster.members,
-            logged: &known.logged,
-            lineage: &local.history.lineage,
-            has_data: local.has_data,
+        members: impl Iterator<Item = &'a MemberRecord>,
+        callers: impl IntoIterator<Item = &'a Caller>,
+    ) -> BTreeSet<Contact> {
+        let members = members.filter(|it| it.id != self.id());
+        let listed = members.flat_map(|it| it.peer_urls.iter().map(|url| (url, self.peer(it.id))));
+        let all = listed.chain(callers.into_iter().map(|it| (&it.url, it.identity)));
+        let contact = |(url, peer): (&String, Identity)| {
+            let is_peer = peer == self.peer(peer.member_id) && peer.member_id != self.id();
+            Contact { url: url.clone(), id: is_peer.then_some(peer.member_id) }
         };
-        // Two clusters may list the same member. Switch again only to one with a leader, to avoid flapping.
-        let is_better = |rival: &Rival| {
-            self.joined.is_none_or(|had_leader| !had_leader && rival.state.has_leader())
+        all.filter(|(url, _)| !self.flags.urls.contains(url)).map(contact).collect()
+    }
+
+    /// Returns the ids of a member of this cluster.
+    pub(super) fn peer(&self, member_id: NodeId) -> Identity {
+        Identity { member_id, ..self.record.identity }
+    }
+
+    pub(super) fn own_rosters(&self) -> impl Iterator<Item = (&Reply, &Roster)> {
+        self.peers.rosters().filter(|(_, it)| it.cluster_id == self.record.identity.cluster_id)
+    }
+
+    /// Returns the ids under which a cluster lists this member. The id in the flags may be a former owner's of the URLs.
+    pub(super) fn place_in(&self, roster: &Roster) -> Option<Identity> {
+        let has_id =
+            roster.cluster_id == self.record.identity.cluster_id && lists(roster, self.id());
+        let member_id = owner_of(&roster.members, &self.flags.urls).or(has_id.then(|| self.id()))?;
+        Some(Identity { cluster_id: roster.cluster_id, member_id })
+    }
+
+    pub(super) fn survey(&mut self) {
+        self.ask(self.contacts(), None);
+    }
+
+    /// Waits for as long as a running peer needs to dial this member, and asks `contacts` meanwhile.
+    pub(super) fn await_callers(&mut self, contacts: BTreeSet<Contact>) {
+        self.ask(contacts, Some(self.flags.dial_period));
+    }
+
+    /// Asks again at once if some of `contacts` are new. Returns whether it did.
+    pub(super) fn asks_new(&mut self, contacts: BTreeSet<Contact>) -> bool {
+        let has_new = !contacts.is_subset(&self.peers.asked);
+        if has_new {
+            self.ask(contacts, None);
+        }
+        has_new
+    }
+
+    pub(super) fn ask(&mut self, contacts: BTreeSet<Contact>, window: Option<Duration>) {
+        self.show();
+        self.peers.asked.extend(contacts.iter().cloned());
+        let (identity, contacts) = (self.record.identity, contacts.into_iter().collect());
+        let rejoin = self.rejoin.filter(|_| self.needs_log() && self.is_served());
+        self.emit([Effect::Survey { identity, contacts, window, rejoin }]);
+    }
+
+    /// Tells the peers why this member does not take part in Raft.
+    pub(super) fn show(&mut self) {
+        let condition = match self.record.phase {
+            _ if self.running.is_some() || !self.record.has_ids() => return,
+            Phase::Blank => Condition::Empty,
+            Phase::OldCopy if self.contents.is_sound => Condition::OldCopy,
+            _ => Condition::Waiting,
         };
-        search.find(&self.port.callers().take()).await.map(|(_, rival)| rival).filter(is_better)
+        let (term, history) = (self.contents.term, self.contents.data.history.clone());
+        let report = Report { condition, term, history, members: self.members.clone() };
+        self.emit([Effect::Show(self.record.identity, report)]);
+    }
+
+    /// Returns the responses of the members in this member's list.
+    pub(super) fn listed_responses(&self) -> impl Iterator<Item = (NodeId, &Reply)> {
+        self.peers.responses.iter().filter(|(id, _)| self.is_listed(**id)).map(|(id, it)| (*id, it))
+    }
+
+    pub(super) fn removed_by(&self) -> Option<NodeId> {
+        self.listed_responses().find(|(_, it)| it.status().is_removed).map(|(id, _)| id)
+    }
+
+    pub(super) fn is_served(&self) -> bool {
+        self.listed_responses()
+            .any(|(_, it)| !it.status().is_removed && it.condition() == Condition::Serving)
+    }
+
+    pub(super) fn silent(&self) -> Vec<NodeId> {
+        self.other_voters().filter(|id| !self.peers.responses.contains_key(id)).collect()
     }
 }

@@ -24,7 +24,9 @@ impl EventLoop {
     pub(super) fn on_received(&mut self, received: Received) {
         if let Some(message) = received.message() {
             // Ignore a peer that rejected this member as diverged. Just after a restore, only the peer can detect that.
-            if self.integrity.is_forked(&self.node, message.from) {
+            if self.integrity.is_forked(&self.node, message.from)
+                || self.membership.rejoins.is_pending(message.from)
+            {
                 return;
             }
             if self.integrity.is_unelectable(&self.node, message) {

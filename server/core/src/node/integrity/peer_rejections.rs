@@ -94,6 +94,13 @@ impl Integrity {
             RejectionCause::Removed => node.ending = Some(Fatal::Removed { by }),
             RejectionCause::OldCopy => node.ending = Some(Fatal::Disowned { by, why }),
             RejectionCause::Outdated => {}
+            // The only voter always has a quorum, but its learner may hold writes that it has lost.
+            RejectionCause::Forked
+                if node.core.membership().voters == [node.shared.identity.member_id]
+                    && node.core.membership().learners.contains(&by) =>
+            {
+                node.ending = Some(Fatal::Disowned { by, why });
+            }
             RejectionCause::Forked => {
                 self.quorum.committed.remove(&by);
                 if self.quorum.forked.insert(by, node.shared.platform.clock.now()).is_none() {

@@ -44,19 +44,6 @@ impl MembersFile {
         })
     }
 
-    /// Returns whether the other voters form a quorum without this member. If the file was missing, the membership is
-    /// taken to be unchanged, with `declared` voters.
-    pub fn others_decide(&self, declared: usize) -> bool {
-        let voters = self.members.iter().filter(|member| !member.is_learner);
-        let is_own = |member: &&MemberRecord| {
-            self.identity.is_none_or(|identity| identity.member_id == member.id)
-        };
-        let own = voters.clone().filter(is_own).count().min(1);
-        let (voters, own) =
-            if self.members.is_empty() { (declared, 1) } else { (voters.count(), own) };
-        voters - own > voters / 2
-    }
-
     /// Replaces the file atomically.
     pub async fn write(&self, disk: &dyn Disk) -> io::Result<()> {
         atomic_file::write(disk, FILE, record::seal(FILE.as_bytes(), self)).await
@@ -78,21 +65,6 @@ mod tests {
         let members = (1..=voters + learners).map(record).collect();
         let identity = Some(Identity { cluster_id: 1, member_id: own });
         MembersFile { founders: Vec::new(), members, identity }
-    }
-
-    #[test]
-    fn the_quorum_of_others_depends_on_whether_this_member_votes() {
-        assert!(kept(3, 0, 1).others_decide(9));
-        assert!(!kept(2, 0, 1).others_decide(9), "a quorum of two voters needs both");
-        assert!(kept(1, 1, 2).others_decide(9) && kept(2, 1, 3).others_decide(9));
-        assert!(
-            MembersFile::default().others_decide(3) && !MembersFile::default().others_decide(2)
-        );
-        let before = MembersFile { identity: None, ..kept(2, 1, 3) };
-        assert!(
-            !before.others_decide(9),
-            "a member without a stored identity assumes it is a voter"
-        );
     }
 
     #[test]

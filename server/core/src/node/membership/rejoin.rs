@@ -34,6 +34,14 @@ impl Admissions {
             self.ticks = 0;
             self.heard.clear();
         }
+        self.proposed.retain(|_, (_, answer)| {
+            leads && matches!(answer.try_recv(), Err(TryRecvError::Empty))
+        });
+    }
+
+    /// Returns whether a rejoin of `member` is in flight. Its old process must not help to commit that entry.
+    pub(crate) fn is_pending(&self, member: NodeId) -> bool {
+        self.proposed.contains_key(&member)
     }
 
     /// Records that a message from `member` has arrived.
@@ -111,7 +119,11 @@ mod tests {
         let rejoin = Rejoin { member: 3, life: BootId { incarnation: 8, boot: 5 } };
         let first = admissions.propose(rejoin).expect("the first request is proposed");
         assert!(admissions.propose(rejoin).is_none(), "the proposal is already in flight");
+        admissions.tick(true);
+        assert!(admissions.is_pending(3));
         let _ = first.reply.send(Err(NodeError::TooManyRequests));
+        admissions.tick(true);
+        assert!(!admissions.is_pending(3));
         let again = admissions.propose(rejoin).expect("a rejected proposal is retried");
         let later = Rejoin { life: BootId { boot: 6, ..rejoin.life }, ..rejoin };
         assert!(admissions.propose(later).is_some());

@@ -2,7 +2,7 @@
 //! incoming snapshots and downgrades.
 
 pub mod applier;
-pub(crate) mod atomic_file;
+pub mod atomic_file;
 pub mod auto_compaction;
 pub mod ballast;
 pub mod ballast_disk;

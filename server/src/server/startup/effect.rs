@@ -1,0 +1,144 @@
+//! The outputs of the startup decision. Each effect is durable before the next one begins.
+
+use std::time::Duration;
+
+use mettle_core::command::MemberRecord;
+use mettle_core::consensus::types::{Index, NodeId, Term};
+use mettle_core::identity::{BootId, Identity};
+use mettle_core::node::integrity::repair_stats::RepairMethod;
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::node::wait_reasons::Wait;
+use mettle_core::peer::{Position, Report};
+
+use super::Record;
+
+/// The last effect of a step yields the next event, or ends the process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::server) enum Effect {
+    /// Yields `Listed`.
+    List,
+    /// Yields `Opened`. Creates no WAL.
+    Open(Identity, Reading),
+    /// Yields `Surveyed`, after exactly `window` if there is one. `rejoin` also asks the peers to readmit this member.
+    Survey {
+        identity: Identity,
+        contacts: Vec<Contact>,
+        window: Option<Duration>,
+        rejoin: Option<BootId>,
+    },
+    /// Yields `Surveyed` when a member dials this one.
+    Listen,
+    /// Yields `Checked`: fetches the store's corrupt records from `peers`, and rereads all of it if it `scrubs`.
+    Check {
+        peers: Vec<Contact>,
+        start: Index,
+        scrubs: bool,
+    },
+    /// Yields `Fetched`.
+    Fetch(Contact, BootId),
+    /// Yields `Booted`, once the WAL has the new boot.
+    Boot {
+        how: Boot,
+        identity: Identity,
+        founders: Vec<MemberRecord>,
+        members: Vec<MemberRecord>,
+    },
+
+    /// Removes the markers that the record lacks, writes it, and creates the others.
+    Save(Record),
+    SaveMembers(MembersFile),
+    /// Moves the WAL, if `with_log`, and then the store into `set-aside/SLOT`.
+    SetAside {
+        slot: u8,
+        with_log: bool,
+    },
+    RemoveState,
+    /// Replaces the store with the fetched one.
+    InstallState,
+    /// Replaces the WAL with one that starts after the installed store.
+    BeginLog(BootId, Position),
+    /// Removes the store, the WAL, the `members` and `met` files, the markers and the record, in that order.
+    Erase,
+
+    /// Answers the peers' queries with this report.
+    Show(Identity, Report),
+    /// Explains the wait in the log, the health endpoints and the metrics.
+    Wait(Wait),
+    Sleep(Duration),
+    Repaired(RepairMethod),
+    /// Takes part in Raft. The remaining effects run beside it.
+    Serve {
+        identity: Identity,
+        founders: Vec<MemberRecord>,
+        members: Vec<MemberRecord>,
+    },
+    /// Waits until an operator stops the process.
+    Halt(Wait),
+    Exit(Exit),
+}
+
+/// How to open the WAL and the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::server) enum Reading {
+    /// To start from them, if they agree.
+    Together,
+    /// Only to learn what each holds.
+    Separately,
+    /// The WAL is left untouched, and counts as unreadable.
+    StateOnly,
+}
+
+/// A peer URL, and the member that is expected there.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::server) struct Contact {
+    pub url: String,
+    /// `None` for a URL from the flags or of another cluster.
+    pub id: Option<NodeId>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::server) enum Boot {
+    /// Creates the WAL and the store.
+    First,
+    Again,
+    /// First removes the others among these members.
+    Force(Vec<MemberRecord>),
+    /// Starts from an old copy, above `term` and `disks_lost`, and votes for no log that ends before `floor`.
+    Resume {
+        floor: Position,
+        term: Term,
+        disks_lost: u64,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::server) enum Exit {
+    /// With the latest error.
+    Fail,
+    /// With the latest error, and the next process repairs it.
+    Restart,
+    /// The WAL is lost, and the other members cannot readmit this one.
+    BeyondHelp,
+    /// The same for an empty directory, whose earlier boot this peer knows.
+    DiskLost(NodeId, BootId),
+    StateLost(Index),
+    BadFlags,
+    NotAMember,
+    /// The peer URLs belong to `expected`, and the directory to `found`.
+    WrongMachine {
+        expected: Identity,
+        found: Identity,
+    },
+    Removed(NodeId),
+    NotForced(&'static str),
+    /// This peer contradicts the running member. The next process joins it or waits.
+    Contradicted(NodeId),
+}
+
+impl Effect {
+    /// Returns whether the WAL and the store must be closed first.
+    pub(in crate::server) fn replaces_files(&self) -> bool {
+        use Effect::{Erase, InstallState, List, Open, RemoveState, SetAside};
+        matches!(self, List | Open(..) | SetAside { .. } | RemoveState | InstallState | Erase)
+    }
+}
