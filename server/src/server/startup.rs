@@ -151,11 +151,15 @@ impl Startup {
                 self.set_aside_all(slot);
                 return self.emit([Effect::List]);
             }
-            Phase::Erasing if !self.contents.data.has_writes => {
+            Phase::Erasing if self.contents.data.has_writes => {
+                Phase::Conflict(Record::unknown_peer(self.record.identity))
+            }
+            Phase::Erasing if self.flags.forces => {
                 self.erase();
                 return self.emit([Effect::List]);
             }
-            Phase::Erasing => Phase::Conflict(Record::unknown_peer(self.record.identity)),
+            // The flags may name only this member, so it stays in this phase until that cluster lists it again.
+            Phase::Erasing => return self.survey(),
             Phase::Blank | Phase::Wiped | Phase::WalUnread if has_log => Phase::Active,
             Phase::Blank | Phase::Active if !has_log => Phase::WalUnread,
             phase => phase,
@@ -168,7 +172,9 @@ impl Startup {
         let data = self.peers.note(round, keeps_replies, self.flags.election_timeout);
         if self.running.is_some() {
             self.watch_callers(data);
-        } else if self.record.phase == Phase::Blank || !self.record.has_ids() {
+        } else if matches!(self.record.phase, Phase::Blank | Phase::Erasing)
+            || !self.record.has_ids()
+        {
             self.decide_blank();
         } else {
             self.decide_used();

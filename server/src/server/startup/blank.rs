@@ -27,7 +27,7 @@ impl Startup {
 
     pub(super) fn decide_blank(&mut self) {
         if let Some((identity, members, has_leader)) = self.best_listing() {
-            if identity != self.record.identity {
+            if identity != self.record.identity || self.record.phase == Phase::Erasing {
                 return self.join(identity, members, has_leader);
             }
             self.peers.source = self.peers.source.max(Some(has_leader));
@@ -41,6 +41,9 @@ impl Startup {
         }
         if !self.record.has_ids() {
             return self.wait_to_be_listed(Wait::Cluster);
+        }
+        if self.record.phase == Phase::Erasing {
+            return self.wait(Wait::Conflict { peer: 0 });
         }
         match self.first_start() {
             Verdict::Begin => self.boot_first(),
