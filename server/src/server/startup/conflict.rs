@@ -142,7 +142,11 @@ impl Startup {
             self.save();
             return self.join(identity, members, has_leader);
         }
-        let witness = self.witness().filter(|_| self.is_alone());
+        // A learner that was forced has removed this member, and no longer dials it.
+        let witness = self
+            .witness()
+            .or(self.removed_by().map(|id| self.peer(id)))
+            .filter(|_| self.is_alone());
         let is_expired = self.peers.waited > INVITATION_TIMEOUTS * self.flags.election_timeout;
         match (rival.map(|it| it.0.identity).or(witness), self.record.phase) {
             (Some(peer), _) => self.halt(peer),

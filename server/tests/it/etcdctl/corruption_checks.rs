@@ -104,7 +104,7 @@ fn a_state_that_is_intact_on_a_second_check_is_kept() {
 }
 
 #[test(needs(ETCDCTL))]
-fn a_repair_fails_once_16_directories_are_set_aside() {
+fn a_repair_waits_once_16_directories_are_set_aside() {
     let mut cluster = Cluster::start(Binary::Mettled, 1);
     let dir = cluster.data_dir(0);
     for number in 1..16 {
@@ -119,7 +119,9 @@ fn a_repair_fails_once_16_directories_are_set_aside() {
     cluster.wait_until_serving();
     assert!(dir.join("set-aside/16/state.redb").exists());
     repair(&mut cluster);
-    let log = cluster.wait_for_exit(0);
-    assert!(log.contains("already has 16 subdirectories"), "{log}");
+    let is_logged = || cluster.log(0).contains("set-aside/ is full");
+    assert_eq!(wait_until(is_logged), Ok(()), "{}", cluster.log(0));
     assert!(dir.join("state.redb").exists(), "the state file must be kept");
+    std::fs::rename(dir.join("set-aside"), cluster.path("moved")).unwrap();
+    cluster.wait_until_serving();
 }
