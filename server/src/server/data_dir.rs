@@ -55,7 +55,9 @@ async fn other_owner(disk: &Arc<dyn Disk>, limits: StoreLimits) -> Result<Option
     }
     // `state_file` would create a missing file.
     let Ok(existing) = disk.open(STATE_FILE, Open::Existing).await else { return Ok(None) };
-    if !planted!("identity_read_from_page_cache") {
+    let syncs = true;
+    let syncs = if planted!("identity_read_from_page_cache") { false } else { syncs };
+    if syncs {
         ensure_durable(&*existing).await?;
     }
     let Ok(file) = disk.state_file(STATE_FILE).map(Arc::<dyn StateFile>::from) else {
@@ -101,7 +103,9 @@ pub(super) async fn erase(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
     remove_log(disk).await?;
     let names = names_in(disk, "").await?;
     // A WAL that returned after a power loss would contradict the next record.
-    if names.iter().any(|it| it == wal::DIR) && !planted!("wal_removal_not_synced") {
+    let syncs = names.iter().any(|it| it == wal::DIR);
+    let syncs = if planted!("wal_removal_not_synced") { false } else { syncs };
+    if syncs {
         sync(disk, wal::DIR).await?;
     }
     let markers = Marker::FILES.iter().rev().map(|it| it.1);

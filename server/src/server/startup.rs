@@ -138,11 +138,12 @@ impl Startup {
         self.record.is_forced &= self.flags.forces;
         self.load_members();
         let is_empty = self.contents.log == Part::Absent && self.contents.state == Part::Absent;
-        if self.contents.log == Part::Absent && planted!("lost_wal_resumes_from_snapshot")
-            || is_empty && self.is_alone() && planted!("sole_voter_founds_again")
-        {
+        if planted!("lost_wal_resumes_from_snapshot") && self.contents.log == Part::Absent {
             self.record.phase = Phase::Blank;
             return self.begin_blank();
+        }
+        if planted!("sole_voter_founds_again") && is_empty && self.is_alone() {
+            self.record.phase = Phase::Blank;
         }
         let has_log = self.contents.loss != Some(Loss::Log);
         self.record.phase = match self.record.phase {
@@ -168,10 +169,15 @@ impl Startup {
     }
 
     fn on_surveyed(&mut self, round: Round) {
+        if let Some(data) = &round.data {
+            self.update(data.clone());
+        }
+        let is_current = round.data.is_some();
+        self.report_other_clusters(&round.callers);
         let keeps_replies = self.record.phase == Phase::Blank;
-        let data = self.peers.note(round, keeps_replies, self.flags.election_timeout);
+        self.peers.note(round, keeps_replies, self.flags.election_timeout);
         if self.running.is_some() {
-            self.watch_callers(data);
+            self.watch_callers(is_current);
         } else if matches!(self.record.phase, Phase::Blank | Phase::Erasing)
             || !self.record.has_ids()
         {
@@ -201,7 +207,7 @@ impl Startup {
     fn on_caught_up(&mut self) {
         self.record.phase = Phase::Active;
         self.save();
-        self.watch_callers(None);
+        self.watch_callers(false);
     }
 
     /// Records what the next process must repair. A starting member records nothing: the next one finds the same.

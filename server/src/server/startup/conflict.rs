@@ -11,8 +11,8 @@ use mettle_core::internal::HistoryInternals as _;
 use mettle_core::node::wait_reasons::Wait;
 use mettle_core::peer::{Caller, History, Roster};
 
-use super::peers::{Peers, lists};
-use super::{Contact, Data, Effect, Exit, POLL_DELAY, Phase, RETRY_DELAY, Reply, Startup};
+use super::peers::lists;
+use super::{Contact, Effect, Exit, POLL_DELAY, Phase, RETRY_DELAY, Reply, Startup};
 use crate::probe;
 
 /// For how many election timeouts a directory without writes waits for another cluster that once listed it.
@@ -46,6 +46,17 @@ impl Startup {
                 id => !self.is_listed(id),
             }
         })
+    }
+
+    /// Logs each new caller with another cluster id, once this directory's own can no longer change.
+    pub(super) fn report_other_clusters(&self, callers: &[Caller]) {
+        let is_new =
+            |caller: &&Caller| self.peers.callers.iter().all(|it| it.identity != caller.identity);
+        for Caller { identity, url, .. } in callers.iter().filter(is_new) {
+            if *identity != self.peer(identity.member_id) && self.contents.data.has_writes {
+                tracing::warn!(%identity, url, "ignoring a member of another cluster that dials this peer URL");
+            }
+        }
     }
 
     pub(super) fn lone_contacts(&self) -> BTreeSet<Contact> {
@@ -157,11 +168,10 @@ impl Startup {
         }
     }
 
-    /// Decides whether the running member goes on, after members have dialled it.
-    pub(super) fn watch_callers(&mut self, data: Option<Data>) {
-        let is_current = data.map(|data| self.update(data)).is_some();
+    /// Decides whether the running member goes on, after members have dialled it. Its data is not current while it
+    /// replays its WAL.
+    pub(super) fn watch_callers(&mut self, is_current: bool) {
         if !self.is_alone() {
-            self.peers = Peers::default();
             return self.emit([Effect::Listen]);
         }
         if !is_current {

@@ -8,7 +8,7 @@ use mettle_core::consensus::types::NodeId;
 use mettle_core::identity::Identity;
 use mettle_core::peer::{Caller, Condition, History, PeerStatus, Position, Report, Roster};
 
-use super::{Contact, Data, Effect, Phase, Reply, Round, Startup};
+use super::{Contact, Effect, Phase, Reply, Round, Startup};
 
 /// Maximum number of remembered callers. The oldest is dropped first.
 const CALLERS_MAX: usize = 16;
@@ -41,12 +41,7 @@ impl Peers {
     }
 
     /// Records a round. Earlier responses stay valid for a blank directory, which has promised nothing since.
-    pub(super) fn note(
-        &mut self,
-        round: Round,
-        is_blank: bool,
-        election_timeout: Duration,
-    ) -> Option<Data> {
+    pub(super) fn note(&mut self, round: Round, is_blank: bool, election_timeout: Duration) {
         (self.round, self.took) = (round.number, round.took);
         self.waited = (self.waited + round.took).min(WAITED_MAX);
         for caller in round.callers {
@@ -64,7 +59,6 @@ impl Peers {
             self.awaited_by.extend(reply.from.id.filter(|_| counts));
         }
         self.replies = round.replies;
-        round.data
     }
 
     /// Returns the latest member lists, with the replies that they came in.

@@ -33,6 +33,7 @@ mod peer_urls;
 mod protocols;
 mod proxy;
 mod quota;
+mod recovery;
 mod request_size;
 mod roles;
 mod salvage;
