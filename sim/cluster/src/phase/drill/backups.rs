@@ -136,15 +136,54 @@ impl Drill {
         self.start(member).await;
         self.verify().await?;
         if self.running() == [member] && !self.one_in(4) {
-            self.write_at(member).await?;
+            self.write_alone(member).await?;
         }
         self.start_rest().await?;
         self.check_kept(member, &self.contents[&1])?;
+        if self.node(member).directory == Directory::InConflict {
+            return self.resolve_conflict(member).await;
+        }
         if self.node(member).is_alone() {
             self.stop(&[member]).await;
             self.empty(member);
         }
         self.set_joining_flags(member);
+        self.start_rest().await
+    }
+
+    /// Writes through a lone member, after which no peer may change its ids.
+    async fn write_alone(&mut self, member: Member) -> Outcome {
+        self.write_at(member).await?;
+        if self.node(member).directory == Directory::Alone {
+            let has_same_id = self.founding.cluster == with_urls(&[member]);
+            self.node(member).directory = Directory::WrittenAlone { has_same_id };
+            if !has_same_id {
+                // Another cluster id is no reason to restart.
+                self.repairing.remove(&member);
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a conflict outlasts its peers and a restart. Then applies one of the manual's two remedies.
+    async fn resolve_conflict(&mut self, member: Member) -> Outcome {
+        self.stop(&self.all()).await;
+        self.start(member).await;
+        self.verify().await?;
+        self.check_kept(member, &self.contents[&1])?;
+        if self.one_in(2) {
+            self.step(format!("keep the history of {member}"));
+            self.stop(&[member]).await;
+            self.keep_history(1);
+            self.node(member).directory = Directory::Intact;
+            return self.recover_from(member).await;
+        }
+        if self.one_in(2) {
+            self.start_rest().await?;
+        }
+        self.step(format!("move the directory of {member} away"));
+        self.stop(&[member]).await;
+        self.empty(member);
         self.start_rest().await
     }
 

@@ -32,6 +32,10 @@ impl Drill {
         }
         let stopped = self.some_of(others.clone());
         self.stop(&stopped).await;
+        if !self.running().is_empty() {
+            // The force is refused until the leader has stepped down, and its followers have noticed.
+            self.pause(5 * self.election_ns).await;
+        }
         if loses_wal {
             let whole = self.operator.copy(member);
             self.disks().lose(self.operator.fault, member, FileClass::Wal);

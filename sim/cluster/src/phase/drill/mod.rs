@@ -149,7 +149,7 @@ impl Drill {
                 self.add().await?;
             }
             self.begin_incident();
-            // Only a sole founder can be restored alone with its cluster's id.
+            // Only a sole founder can be wiped or restored alone with its cluster's id.
             let has_grown = self.founding.cluster.len() == 1 && self.situation.voters() > 2;
             match self.stream.below(if has_grown { 25 } else { 20 }) {
                 0..5 => self.damage().await,

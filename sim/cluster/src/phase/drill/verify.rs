@@ -9,17 +9,17 @@ use mettle_scenarios::checks::{self, MUST_REFUSE, MUST_SERVE, MUST_WAIT, SAME_CO
 use mettle_scenarios::time::SECOND;
 use mettle_world::host::peer_url;
 use mettle_world::member::Member;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::contents::Contents;
 use super::process::Stop;
 use super::{Drill, Outcome};
-use crate::action::operator::oracle::{Directory, Expected, REMINDER_NS, Row};
+use crate::action::operator::oracle::{Directory, Expected, NEEDS_OPERATOR, REMINDER_NS, Row};
 
 /// Part of the error with which a member restarts itself for a repair.
 const RESTARTS: &str = "restarting to recover";
-/// Part of the error with which a member of one or two voters reports that it cannot be repaired.
-const NEEDS_OPERATOR: &str = "no quorum without this one";
+/// The start of the error that a member in a conflict returns to its clients.
+const IN_CONFLICT: &str = "waiting for an operator";
 /// The time in which a lone member must notice a cluster that connects to it (ns).
 const NOTICE_NS: u64 = 3 * SECOND;
 
@@ -61,8 +61,14 @@ impl Drill {
             }
         }
         self.wait(&waiting, began_ns).await?;
+        for &(member, row) in waiting.iter().filter(|(_, row)| row.is_conflict()) {
+            self.reports_conflict(member, row).await?;
+        }
+        // Only the peers can say that a repair is impossible.
+        let all_respond = self.listed().iter().all(|it| self.situation.nodes[it].is_running);
         for (member, reason) in std::mem::take(&mut self.exits) {
-            let is_stuck = reason.contains(NEEDS_OPERATOR) && self.situation.voters() < 3;
+            let is_stuck =
+                reason.contains(NEEDS_OPERATOR) && self.situation.voters() < 3 && all_respond;
             if !(self.repairing.contains(&member) && (reason.contains(RESTARTS) || is_stuck)) {
                 return Err((MUST_SERVE, format!("{member} exited without a cause: {reason}")));
             }
@@ -86,7 +92,7 @@ impl Drill {
         let listed = self.retry(MUST_SERVE, &format!("{who} does not serve"), list).await?;
         let node = self.node(member);
         match row {
-            Row::Unreached | Row::RestoredAlone => {}
+            Row::Unreached | Row::RestoredAlone | Row::IgnoresOtherId => {}
             Row::Superseded => (node.directory, node.history) = (Directory::Intact, 0),
             _ => node.directory = Directory::Intact,
         }
@@ -149,6 +155,21 @@ impl Drill {
         }
         self.run.count_case(SAYS_WHY);
         explained
+    }
+
+    /// Checks that a member tells its clients of a conflict. From then on, only the operator can end its wait.
+    async fn reports_conflict(&mut self, member: Member, row: Row) -> Outcome {
+        let reports = async |drill: &Drill| match drill.members(member, false).await {
+            Err(it) if it.code() == Code::Unavailable && it.message().starts_with(IN_CONFLICT) => {
+                Ok(())
+            }
+            Err(status) => Err(status),
+            Ok(_) => Err(Status::unknown("it lists its members")),
+        };
+        let failure = format!("{member} ({}) does not report a conflict", row.text());
+        self.retry(SAYS_WHY, &failure, reports).await?;
+        self.node(member).directory = Directory::InConflict;
+        Ok(())
     }
 
     fn has_explained(&self, member: Member) -> bool {

@@ -2,6 +2,9 @@
 //!
 //! Faults hide how far each member has got, so this assumes the worst of each directory. It can therefore demand that
 //! a member serves or is refused, but only a drill can demand that it waits.
+//!
+//! An action that can leave a member in a conflict, or under another cluster id, makes the machines *doubtful* until
+//! they share one history again. Nothing is predicted for those.
 
 use mettle_observe::model::Impairment::{CorruptAlarm, NoSpace, Targeted};
 use mettle_observe::model::Role;

@@ -15,9 +15,9 @@ use mettle_observe::model::Role;
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 
-#[cfg(madsim)]
-pub(crate) use rows::Expected;
 pub(crate) use rows::Row;
+#[cfg(madsim)]
+pub(crate) use rows::{Expected, NEEDS_OPERATOR};
 
 /// A waiting member repeats its reason every 10 s. This allows for a slow round of queries (ns).
 pub(crate) const REMINDER_NS: u64 = 15 * SECOND;
@@ -38,12 +38,18 @@ pub(crate) enum Directory {
     StateLost,
     /// An old copy, which a running peer can detect.
     OldCopy,
-    /// A cluster of its own, because it was wiped and its flags name no peer.
+    /// A cluster of its own, because it was wiped and its flags name no peer. It has never held a write.
     Alone,
+    /// The same after a write, perhaps with the id of the cluster that lists it.
+    WrittenAlone {
+        has_same_id: bool,
+    },
     /// A cluster of its own from a backup, perhaps with the id of the cluster that lists it.
     RestoredAlone {
         has_same_id: bool,
     },
+    /// A cluster of its own that has recorded a contradiction under its cluster id.
+    InConflict,
     Removed,
     /// It was notified of a removal that the cluster has since lost.
     Readmitted,
@@ -73,7 +79,8 @@ impl Node {
     }
 
     pub(crate) fn is_alone(self) -> bool {
-        matches!(self.directory, Directory::Alone | Directory::RestoredAlone { .. })
+        use Directory::{Alone, InConflict, RestoredAlone, WrittenAlone};
+        matches!(self.directory, Alone | WrittenAlone { .. } | RestoredAlone { .. } | InConflict)
     }
 }
 
@@ -138,6 +145,23 @@ impl Situation {
         (copies > 0).then_some(true)
     }
 
+    /// Predicts a force of an intact member. Peers that lost their leader must have had the time to notice.
+    fn predict_force(&self, member: Member, history: u8) -> Option<Row> {
+        let mut others = self.clone();
+        others.nodes.get_mut(&member)?.is_running = false;
+        let intact = others.running(history, |it| it.directory == Directory::Intact);
+        let is_refused = intact >= self.quorum() || others.has_leader(history)?;
+        Some(if is_refused { Row::ForcedBesideQuorum } else { Row::Forced })
+    }
+
+    /// Returns whether all other members can tell a voter that they are no quorum without it.
+    fn is_beyond_repair(&self, member: Member) -> bool {
+        let responds = |it: Node| it.is_running && it.directory == Directory::Intact;
+        self.nodes[&member].is_voter
+            && self.voters() <= self.quorum()
+            && self.select(|it| !responds(it)) == [member]
+    }
+
     /// Returns the row that applies to a running member, unless the manual leaves the result open.
     pub(crate) fn predict(&self, member: Member) -> Option<Row> {
         use Directory as D;
@@ -147,10 +171,7 @@ impl Situation {
         if self.forced == Some(member) {
             return match node.directory {
                 D::WalLost => Some(Row::ForcedWithoutWal),
-                D::Intact if intact - usize::from(node.is_voter) < self.quorum() => {
-                    Some(Row::Forced)
-                }
-                D::Intact => Some(Row::ForcedBesideQuorum),
+                D::Intact => self.predict_force(member, history),
                 _ => None,
             };
         }
@@ -164,12 +185,19 @@ impl Situation {
             }
             D::New => (Row::FirstStart, Row::NoWitnesses),
             D::Wiped => (Row::Wiped, Row::WipedWaits),
+            D::WalLost if self.is_beyond_repair(member) => return Some(Row::WalLostForGood),
             D::WalLost => (Row::WalLost, Row::WalLostWaits),
             D::StateLost => (Row::StateLost, Row::StateLostWaits),
             D::OldCopy if intact >= self.quorum() => (Row::OldCopy, Row::OldCopyWaits),
             D::OldCopy => (Row::OldCopyResumes, Row::OldCopyWaits),
-            D::Alone if self.select(|it| it.is_running) == [member] => return Some(Row::Unreached),
+            D::Alone | D::WrittenAlone { .. } if self.select(|it| it.is_running) == [member] => {
+                return Some(Row::Unreached);
+            }
             D::Alone => (Row::Superseded, Row::SupersededWaits),
+            D::WrittenAlone { has_same_id: true } => return Some(Row::Contradicted),
+            D::WrittenAlone { has_same_id: false } => return Some(Row::IgnoresOtherId),
+            D::InConflict => return Some(Row::InConflict),
+            // The members that a restore replaced count only with a leader.
             D::RestoredAlone { has_same_id: true } => (Row::Rival, Row::RestoredAlone),
             D::RestoredAlone { has_same_id: false } => return Some(Row::RestoredAlone),
             D::Removed => return (intact > 0).then_some(Row::Removed),

@@ -1,5 +1,8 @@
 //! The rows of the manual's recovery tables, each with its result.
 
+/// Part of the error with which a member of one or two voters reports that it cannot be repaired.
+pub(crate) const NEEDS_OPERATOR: &str = "no quorum without this one";
+
 /// What the manual says will happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Expected {
@@ -42,6 +45,7 @@ rows! {
     WipedWaits: "wiped without a quorum" => Waits;
     WalLost: "lost WAL beside a quorum" => Serves;
     WalLostWaits: "lost WAL without a quorum" => Waits;
+    WalLostForGood: "lost WAL that every quorum needs" => Refused(NEEDS_OPERATOR);
     StateLost: "lost state beside a quorum" => Serves;
     StateLostWaits: "lost state without a quorum" => Waits;
     OldCopy: "old copy beside a quorum" => Serves;
@@ -52,6 +56,9 @@ rows! {
     SupersededWaits: "alone and listed by a cluster without a leader" => Waits;
     RestoredAlone: "restored alone with no rival leader" => Serves;
     Rival: "restored alone beside a leader of the same cluster id" => Waits;
+    IgnoresOtherId: "written alone and listed under another cluster id" => Serves;
+    Contradicted: "written alone and listed under the same cluster id" => Waits;
+    InConflict: "in a recorded conflict" => Waits;
     Forked: "forked with a quorum" => Serves;
     ForkedWaits: "forked without a quorum" => Waits;
     Removed: "removed or left out" => Refused("permanently removed");
@@ -79,6 +86,14 @@ impl Row {
 
     /// Returns whether the member has nothing to repair, and so no reason to restart itself.
     pub(crate) fn stays_up(self) -> bool {
-        matches!(self, Row::Intact | Row::OnlyVoter | Row::NoQuorum | Row::Forced)
+        matches!(
+            self,
+            Row::Intact | Row::OnlyVoter | Row::NoQuorum | Row::Forced | Row::IgnoresOtherId
+        )
+    }
+
+    /// Returns whether the member waits until an operator resolves a conflict.
+    pub(crate) fn is_conflict(self) -> bool {
+        matches!(self, Row::Rival | Row::Contradicted | Row::InConflict)
     }
 }

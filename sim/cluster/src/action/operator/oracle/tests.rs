@@ -21,7 +21,9 @@ fn a_repair_needs_a_quorum_of_the_others() {
     let first = |voters, running: &[Directory]| cluster(voters, running).predict(Member::first());
     assert_eq!(first(3, &[Wiped, Intact, Intact]), Some(Row::Wiped));
     assert_eq!(first(3, &[Wiped, Intact]), Some(Row::WipedWaits));
-    assert_eq!(first(2, &[WalLost, Intact]), Some(Row::WalLostWaits));
+    assert_eq!(first(2, &[WalLost]), Some(Row::WalLostWaits));
+    assert_eq!(first(2, &[WalLost, Intact]), Some(Row::WalLostForGood));
+    assert_eq!(first(3, &[WalLost, Intact]), Some(Row::WalLostWaits));
     assert_eq!(first(3, &[OldCopy, Intact]), Some(Row::OldCopyWaits));
     assert_eq!(first(3, &[OldCopy, Intact, OldCopy]), Some(Row::OldCopyResumes));
 }
@@ -50,8 +52,24 @@ fn a_force_is_refused_beside_a_quorum() {
         Situation { forced: Some(Member::first()), ..cluster(3, running) }.predict(Member::first())
     };
     assert_eq!(forced(&[Intact; 3]), Some(Row::ForcedBesideQuorum));
+    assert_eq!(forced(&[Intact, Intact, StateLost]), None, "the others may have a leader");
     assert_eq!(forced(&[Intact; 2]), Some(Row::Forced));
     assert_eq!(forced(&[WalLost]), Some(Row::ForcedWithoutWal));
+}
+
+#[test]
+fn only_a_lone_member_without_writes_joins_by_itself() {
+    // With no peer, with a peer that has no leader, and with a quorum.
+    let rows = |directory| {
+        [1, 2, 3].map(|running| {
+            cluster(3, &[directory, Intact, Intact][..running]).predict(Member::first()).unwrap()
+        })
+    };
+    let written = |has_same_id| rows(Directory::WrittenAlone { has_same_id });
+    assert_eq!(rows(Directory::Alone), [Row::Unreached, Row::SupersededWaits, Row::Superseded]);
+    assert_eq!(written(false), [Row::Unreached, Row::IgnoresOtherId, Row::IgnoresOtherId]);
+    assert_eq!(written(true), [Row::Unreached, Row::Contradicted, Row::Contradicted]);
+    assert_eq!(rows(Directory::InConflict), [Row::InConflict; 3]);
 }
 
 #[test]
