@@ -2,7 +2,8 @@
 //!
 //! A fault is repaired at a member when all of these hold:
 //!
-//! - The fault has ended, and has left no corrupt sector and no ignored fsync on the disk.
+//! - The fault has ended, and has left no corrupt sector and no ignored fsync on the disk. Sectors under
+//!   `set-aside/` do not count, because the member never reads them.
 //! - The fault had no effect, or a process that started afterwards has replaced the affected files.
 //! - The member participates in Raft, and durably holds every entry that was committed by then.
 //!

@@ -9,7 +9,7 @@ use super::SECTOR;
 use super::contents::{FileContents, sectors};
 use super::data::Change;
 use super::fault::{FailedSync, Landing};
-use super::file::{FileClass, FileId};
+use super::file::{FileClass, FileId, SET_ASIDE};
 use super::operation::{Caller, Completion, IoMode, Operation};
 use super::space::Allocation;
 use super::volume::{Barrier, Flavor, Target, Volume, eio};
@@ -259,9 +259,17 @@ impl Volume {
         self.effects.entry(id).or_default().sectors_damaged += count as u64;
     }
 
-    /// Returns all sectors of the files in `class`.
+    /// Returns whether a repair has set a file aside, so that damage to it cannot affect the member.
+    pub(super) fn is_set_aside(&self, file: FileId) -> bool {
+        self.names.path(file).is_some_and(|path| path.split('/').any(|part| part == SET_ASIDE))
+    }
+
+    /// Returns all sectors of the files in `class`, except those that are set aside.
     pub(super) fn sectors_of(&self, class: FileClass) -> Vec<(FileId, u64)> {
-        let files = self.files.iter().filter(|(_, contents)| class.covers(contents.class));
+        let files = self
+            .files
+            .iter()
+            .filter(|(id, contents)| class.covers(contents.class) && !self.is_set_aside(**id));
         files
             .flat_map(|(&id, contents)| contents.durable.sectors().map(move |sector| (id, sector)))
             .collect()

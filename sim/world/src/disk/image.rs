@@ -188,9 +188,11 @@ impl Volume {
         self.effects.entry(id).or_default().disks_replaced += 1;
     }
 
-    /// Returns whether this disk still has sectors that fault `id` corrupted.
+    /// Returns whether this disk still has sectors that fault `id` corrupted, in a file that is not set aside.
     pub(super) fn is_damaged(&self, id: FaultId) -> bool {
-        self.files.values().any(|contents| contents.damaged.values().any(|fault| *fault == id))
+        self.files.iter().any(|(file, contents)| {
+            contents.damaged.values().any(|fault| *fault == id) && !self.is_set_aside(*file)
+        })
     }
 
     /// Erases the disk.

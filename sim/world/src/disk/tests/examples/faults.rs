@@ -327,6 +327,22 @@ fn what_is_damaged_stays_so_when_other_files_are_lost() {
 }
 
 #[test]
+fn a_file_that_is_set_aside_is_neither_damaged_nor_a_target() {
+    let mut fixture = Fixture::new(1);
+    let file = fixture.open("state");
+    fixture.write(file, 0, b"whole").unwrap();
+    fixture.sync(file).unwrap();
+    fixture.disk.rot(fixture.now, FaultId(1), FileClass::State, 1);
+    assert!(fixture.disk.is_damaged(FaultId(1)));
+    for directory in ["set-aside", "set-aside/1"] {
+        fixture.disk.create_dir(fixture.caller(), directory).result.unwrap();
+    }
+    fixture.disk.rename(fixture.caller(), "state", "set-aside/1/state").result.unwrap();
+    assert!(!fixture.disk.is_damaged(FaultId(1)));
+    assert_eq!(fixture.disk.sectors_of(FileClass::Any), []);
+}
+
+#[test]
 fn a_bad_sector_fails_every_read_until_it_is_overwritten() {
     let mut fixture = Fixture::new(1);
     let file = fixture.open("state");
