@@ -38,6 +38,8 @@ struct Row {
     regression: Option<String>,
     #[serde(default)]
     redb: bool,
+    #[serde(default)]
+    retired: bool,
 }
 
 #[derive(Deserialize)]
@@ -53,7 +55,7 @@ static ROWS: LazyLock<Vec<Row>> =
     });
 
 /// The short ids of all bugs, in file order.
-static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| Bug::all().map(Bug::name).collect());
+static NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| Bug::with_retired().map(Bug::name).collect());
 
 /// The long names of each bug's checks, in file order.
 static CHECKERS: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
@@ -66,9 +68,19 @@ static CHECKERS: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
 pub struct Bug(usize);
 
 impl Bug {
-    /// Returns all planted bugs.
+    /// Returns all planted bugs, except the retired ones.
     pub fn all() -> impl Iterator<Item = Bug> {
+        Bug::with_retired().filter(|bug| !bug.is_retired())
+    }
+
+    /// Returns all planted bugs, including the retired ones.
+    pub fn with_retired() -> impl Iterator<Item = Bug> {
         (0..ROWS.len()).map(Bug)
+    }
+
+    /// Returns whether the bug's code was replaced. Planting it then has no effect, and its saved plans must pass.
+    pub fn is_retired(self) -> bool {
+        ROWS[self.0].retired
     }
 
     /// Returns the short id, such as `R2`, which plans, verdicts and report names use.
@@ -187,7 +199,7 @@ impl FromStr for Bug {
     type Err = UnknownBug;
 
     fn from_str(word: &str) -> Result<Bug, UnknownBug> {
-        Bug::all()
+        Bug::with_retired()
             .find(|bug| bug.name() == word || bug.label() == word)
             .ok_or_else(|| UnknownBug(word.to_owned()))
     }

@@ -31,7 +31,7 @@ pub(super) fn run(root: &Path, shard: Shard) -> Vec<Part> {
     let mut parts = regressions(root, shard);
     terminal::progress("saved plans of planted bugs");
     let bugs: Vec<_> =
-        shard.select(Bug::all().filter(|bug| !bug.saved_plans().is_empty())).collect();
+        shard.select(Bug::with_retired().filter(|bug| !bug.saved_plans().is_empty())).collect();
     if !bugs.is_empty() {
         let words: Vec<&str> = PLANTED.into_iter().chain(bugs.into_iter().map(Bug::name)).collect();
         let mut part = planted(steps::sim_output(root, &words));

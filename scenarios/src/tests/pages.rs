@@ -41,6 +41,16 @@ measures how many random runs it takes to catch each bug.
 |---|---|---|---|---|---|
 ";
 
+const RETIRED: &str = "
+## Retired bugs
+
+The code of these bugs was replaced. Their names are still accepted, with a warning, but planting one has no effect.
+Their saved plans remain as regression tests, and must pass.
+
+| label | id | what the server did wrong | plan or test |
+|---|---|---|---|
+";
+
 const REGRESSIONS: &str = "\
 # Bugs found in Mettle's server
 
@@ -84,6 +94,13 @@ fn the_page_of_planted_bugs_is_current() {
         let scenario = bug.test().map_or(bug.scenario().to_owned(), |it| format!("test `{it}`"));
         writeln!(page, "| `{label}` | {bug} | {wrong} | {scenario} | {ids} | {seeds} |").unwrap();
     }
+    page += RETIRED;
+    for bug in Bug::with_retired().filter(|bug| bug.is_retired()) {
+        let plans = bug.saved_plans().into_iter().map(|path| format!("`{}`", path.display()));
+        let cover: Vec<String> = plans.chain(bug.test().map(|it| format!("test `{it}`"))).collect();
+        let (label, wrong, cover) = (bug.label(), bug.wrong(), cover.join(", "));
+        writeln!(page, "| `{label}` | {bug} | {wrong} | {cover} |").unwrap();
+    }
     expect_file!["../../../docs/reference/planted-bugs.md"].assert_eq(&page);
 }
 
@@ -102,7 +119,7 @@ fn the_servers_table_of_planted_bugs_is_current() {
 #[test]
 fn the_page_of_regressions_is_current_and_has_every_plan() {
     let table: Table = toml::from_str(include_str!("../regressions.toml")).unwrap();
-    let plans = Bug::all().flat_map(Bug::saved_plans);
+    let plans = Bug::with_retired().flat_map(Bug::saved_plans);
     let mut unlisted: BTreeSet<PathBuf> =
         plans.filter(|path| path.starts_with("scenarios/regressions")).collect();
     let mut page = REGRESSIONS.to_owned();
@@ -111,8 +128,10 @@ fn the_page_of_regressions_is_current_and_has_every_plan() {
             (Some(plan), None) => {
                 let path = PathBuf::from(format!("scenarios/regressions/{plan}.json"));
                 assert!(unlisted.remove(&path), "no bug in planted.toml names {plan}");
-                let planted = Bug::all().find(|it| it.saved_plans().contains(&path)).unwrap();
-                format!("`{plan}.json`, planted bug `{}` ({planted})", planted.label())
+                let planted =
+                    Bug::with_retired().find(|it| it.saved_plans().contains(&path)).unwrap();
+                let kind = if planted.is_retired() { "retired" } else { "planted" };
+                format!("`{plan}.json`, {kind} bug `{}` ({planted})", planted.label())
             }
             (None, Some(test)) => format!("test `{test}`"),
             _ => panic!("a regression needs exactly one of `plan` and `test`: {bug}"),

@@ -58,7 +58,7 @@ fn root() -> &'static Path {
 
 #[test]
 fn every_saved_plan_belongs_to_a_planted_bug() {
-    let known: BTreeSet<PathBuf> = Bug::all().flat_map(Bug::saved_plans).collect();
+    let known: BTreeSet<PathBuf> = Bug::with_retired().flat_map(Bug::saved_plans).collect();
     for directory in ["scenarios/regressions", "scenarios/planted/plans"] {
         for entry in std::fs::read_dir(root().join(directory)).unwrap() {
             let path = Path::new(directory).join(entry.unwrap().file_name());
@@ -66,4 +66,11 @@ fn every_saved_plan_belongs_to_a_planted_bug() {
             assert!(!is_plan || known.contains(&path), "planted.toml lacks {}", path.display());
         }
     }
+}
+
+#[test]
+fn a_retired_bug_still_parses() {
+    let bug: Bug = "S30".parse().unwrap();
+    assert!(bug.is_retired() && Bug::all().all(|it| it != bug));
+    assert_eq!("initial_member_taken_for_joiner".parse(), Ok(bug));
 }

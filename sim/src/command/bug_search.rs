@@ -8,7 +8,7 @@ use mettle_scenarios::planted::{Bug, Plant};
 use mettle_scenarios::{Plan, Scenario};
 use mettle_sweep::pool;
 
-use super::load::one_scenario;
+use super::load::{one_scenario, warn_of_retired};
 use super::shrink::STEPS;
 use crate::args::SearchArgs;
 use crate::error::HarnessError;
@@ -32,10 +32,13 @@ pub(super) struct SearchResult {
 }
 
 impl SearchArgs {
-    /// Returns the bugs named on the command line, or else all bugs that have a scenario.
+    /// Returns the bugs named on the command line, or else all bugs that have a scenario. Warns of retired ones, and
+    /// leaves them out.
     pub(super) fn chosen(&self) -> Vec<Bug> {
         let hunted = Bug::all().filter(|bug| !bug.is_regression());
-        if self.bugs.is_empty() { hunted.collect() } else { self.bugs.clone() }
+        warn_of_retired(self.bugs.iter().copied());
+        let named = self.bugs.iter().copied().filter(|bug| !bug.is_retired());
+        if self.bugs.is_empty() { hunted.collect() } else { named.collect() }
     }
 
     /// Returns the scenario to search for `bug`.

@@ -7,7 +7,7 @@ use mettle_scenarios::fault::{Fault, OPERATIONS_COUNTER, ProcessFault, RECOVERY_
 use mettle_sweep::{Limits, Order, Sweep, pool};
 use serde::Serialize;
 
-use super::load::one_scenario;
+use super::load::{one_scenario, warn_of_retired};
 use super::report_dir::{absolute, disambiguate, report_folder};
 use super::repro;
 use super::sweep::count;
@@ -53,6 +53,7 @@ struct Search<'a> {
 
 pub(crate) fn crashes(args: &CrashesArgs, program: Program) -> Result<u8, HarnessError> {
     let (console, (_, scenario)) = (Console::new(args.json), one_scenario(&args.scenario)?);
+    warn_of_retired(args.plant.iter().map(|plant| plant.bug));
     let base = program.plan(&scenario, args.seed, &args.plant);
     super::run::check_plants(&base)?;
     if base

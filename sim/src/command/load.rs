@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use mettle_checker::CHECKERS;
 use mettle_scenarios::catalog::renamed_to;
 use mettle_scenarios::file::is_plan;
+use mettle_scenarios::planted::Bug;
 use mettle_scenarios::{LoadError, Plan, Scenario, name_of};
 use mettle_server::probe::NAMES;
 
@@ -49,7 +50,18 @@ pub(super) fn parse_plan(file: &str, text: &str, probes: &[&str]) -> Result<Plan
     for warning in &warnings {
         warn(&format!("warning: {warning}"));
     }
+    warn_of_retired(plan.plants.iter().map(|plant| plant.bug));
     Ok(plan)
+}
+
+/// Prints a warning for each retired bug. It is no error, because released plans and scripts name these bugs.
+pub(super) fn warn_of_retired(bugs: impl Iterator<Item = Bug>) {
+    for bug in bugs.filter(|bug| bug.is_retired()) {
+        let label = bug.label();
+        warn(&format!(
+            "warning: {bug} ({label}) is retired: its code was replaced, so planting it has no effect"
+        ));
+    }
 }
 
 /// Loads all scenarios that the arguments name, without duplicates.

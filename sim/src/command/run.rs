@@ -9,7 +9,7 @@ use mettle_scenarios::file::is_plan;
 use mettle_scenarios::planted::Plant;
 use mettle_sweep::pool;
 
-use super::load::{load_plan, one_scenario};
+use super::load::{load_plan, one_scenario, warn_of_retired};
 use super::output::show;
 use super::report_dir::{absolute, disambiguate, is_free, report_folder, saved_plan_report_dir};
 use super::{recorded, repro, shrink};
@@ -24,6 +24,7 @@ const SHRINK: Duration = Duration::from_secs(20);
 /// Runs a scenario or a saved plan once.
 pub(crate) fn run(args: &RunArgs, program: Program) -> Result<u8, HarnessError> {
     let console = if args.quiet { Console::quiet() } else { Console::new(args.json) };
+    warn_of_retired(args.plant.iter().map(|plant| plant.bug));
     if is_plan(Path::new(&args.scenario)) {
         return run_plan(args, program, console);
     }

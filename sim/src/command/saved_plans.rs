@@ -1,7 +1,7 @@
 //! `planted --saved`: checks that each saved plan fails with its planted bug and passes without it.
 //!
 //! A change to the server shifts the timing of a run, so a plan that misses its bug is tried with further seeds. A plan
-//! is stale when all of them miss.
+//! is stale when all of them miss. The plan of a retired bug only has to pass.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -14,6 +14,7 @@ use mettle_sweep::pool;
 use serde::Serialize;
 
 use super::bug_search::{Reseeded, caught, reseeded};
+use super::load::warn_of_retired;
 use super::renew::renew;
 use super::save;
 use super::shrink::read;
@@ -74,8 +75,10 @@ struct Object<'a> {
 /// Checks the saved plans of the selected bugs, and renews them with `--renew`.
 pub(super) fn kept_plans(args: &PlantedArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.hunt.json);
+    let named = &args.hunt.bugs;
+    warn_of_retired(named.iter().copied());
     let bugs: Vec<Bug> =
-        if args.hunt.bugs.is_empty() { Bug::all().collect() } else { args.hunt.chosen() };
+        if named.is_empty() { Bug::with_retired().collect() } else { named.clone() };
     let plans_of = |bug: Bug| bug.saved_plans().into_iter().map(move |path| (bug, path));
     let plans: Vec<(Bug, PathBuf)> = bugs.iter().copied().flat_map(plans_of).collect();
     for (bug, test) in bugs.iter().filter_map(|bug| Some((bug, bug.test()?))) {
@@ -123,6 +126,9 @@ fn rewrite(args: &PlantedArgs, row: &mut Row, console: Console) -> Result<(), Ha
         None | Some(Err(HarnessError::PlanTooLarge { .. })) => {}
         Some(written) => return written,
     }
+    if row.bug.is_retired() {
+        return Ok(());
+    }
     console.text(&format!("renewing {}", row.plan.display()));
     let old = read(&row.plan, NAMES).ok();
     if let Some(plan) = renew(&args.hunt, row.bug, old)? {
@@ -160,6 +166,13 @@ impl Row {
 fn complaint(row: &mut Row) -> Result<Option<String>, HarnessError> {
     let (saved, path) = (read(&row.plan, NAMES)?, row.plan.display());
     row.size = Size::of(&saved);
+    if row.bug.is_retired() {
+        let verdict = parent::run(&RunJob::new(saved.clone())).verdict?;
+        (row.seeds, row.caught) = (1, Some(saved));
+        row.is_regressed = verdict.verdict != Status::Pass;
+        let reason = verdict.reason.unwrap_or_default();
+        return Ok(row.is_regressed.then(|| format!("{path} does not pass: {reason}")));
+    }
     let has_its_backend = saved.limits.redb == u64::from(row.bug.needs_redb());
     let found = if has_its_backend { reseeded(row.bug, &saved, 0..SEEDS, 1)? } else { None };
     let Some(Reseeded { plan, checker, clean }) = found else {
@@ -189,11 +202,16 @@ fn summary(rows: &[Row]) -> String {
     let (wrong, good): (Vec<&Row>, Vec<&Row>) =
         rows.iter().partition(|row| row.complaint.is_some());
     let moved = good.iter().filter(|row| row.seeds > 1).count();
+    let retired = rows.iter().filter(|row| row.bug.is_retired()).count();
+    let passed = good.iter().filter(|row| row.bug.is_retired()).count();
     let mut lines = vec![format!(
         "sim=on saved plans that fail with their bug and pass without it: {} of {}; {moved} needed another seed",
-        good.len(),
-        rows.len()
+        good.len() - passed,
+        rows.len() - retired
     )];
+    if retired > 0 {
+        lines.push(format!("  plans of retired bugs that pass: {passed} of {retired}"));
+    }
     let describe =
         |row: &&Row| Some(format!("  {:<4} {}", row.bug.name(), row.complaint.as_ref()?));
     lines.extend(wrong.iter().filter_map(describe));

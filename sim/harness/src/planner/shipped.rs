@@ -36,8 +36,8 @@ fn planted_bugs_and_their_scenarios_match() {
     for scenario in &catching {
         assert!(shipped.contains(*scenario), "planted.toml names the missing scenario {scenario}");
     }
-    let names: BTreeSet<&str> = Bug::all().map(Bug::name).collect();
-    assert_eq!(names.len(), Bug::all().count(), "bug ids must be unique");
+    let names: BTreeSet<&str> = Bug::with_retired().map(Bug::name).collect();
+    assert_eq!(names.len(), Bug::with_retired().count(), "bug ids must be unique");
     for scenario in shipped.iter().filter(|name| name.starts_with("planted/")) {
         assert!(catching.contains(&scenario[..]), "no bug in planted.toml uses {scenario}");
     }
@@ -54,7 +54,7 @@ fn fault_scenarios_require_at_least_200_operations() {
 #[test]
 fn saved_plans_are_small_and_follow_the_defaults() {
     let remedy = "remedy: cargo sim planted --saved --renew";
-    for bug in Bug::all() {
+    for bug in Bug::with_retired() {
         for path in bug.saved_plans() {
             let (name, text) = (path.display(), std::fs::read_to_string(root().join(&path)));
             let text = text.unwrap_or_else(|error| panic!("{name}: {error}\n{remedy} {bug}"));

@@ -11,7 +11,7 @@ use mettle_scenarios::tape::{Step, Tape, Watch};
 use mettle_scenarios::time::{MILLISECOND, written};
 use serde_json::Value;
 
-use super::load::one_scenario;
+use super::load::{one_scenario, warn_of_retired};
 use super::sweep::count;
 use crate::args::PlanArgs;
 use crate::console::Console;
@@ -30,6 +30,7 @@ pub(crate) fn plan(
     console: Console,
 ) -> Result<u8, HarnessError> {
     let (_, scenario) = one_scenario(&args.scenario)?;
+    warn_of_retired(args.plant.iter().map(|plant| plant.bug));
     let plan = program.plan(&scenario, args.seed, &args.plant);
     let page = if args.json { plan.print() } else { page(&plan) };
     console.text(page.trim_end());

@@ -22,6 +22,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use mettle_reports::verdict::Status;
 use mettle_sweep::{Limits, Order, RunRecord, Shard, Sweep, pool};
 
+use super::load::warn_of_retired;
 use super::report_dir::{absolute, disambiguate, report_folder};
 use super::{determinism, repro};
 use crate::args::{Seeds, SweepArgs};
@@ -40,6 +41,7 @@ pub(super) use tally::count;
 /// Runs all seeds of all scenarios, or one shard of these runs.
 pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
+    warn_of_retired(args.plant.iter().map(|plant| plant.bug));
     let inputs = input::inputs(&args.scenarios, program)?;
     let seeds = fresh::seeds(args)?;
     let all = seeds.count().saturating_mul(inputs.len() as u64);
