@@ -167,7 +167,13 @@ impl Startup {
         let awaiting =
             self.peers.awaited_by.iter().filter(|id| witnesses.contains_key(*id)).count();
         let awaiting = if planted!("added_member_needs_all_voters") { 0 } else { awaiting };
+        // Only the sole initial member itself can have added the others, even if none of them has met it.
+        let has_grown = self.record.founders.len() == 1 && self.members.len() > 1;
         match judge(members, &witnesses) {
+            Verdict::Begin | Verdict::Wait if has_grown => self
+                .listed_responses()
+                .next()
+                .map_or(Verdict::Wait, |(peer, _)| Verdict::Known(peer)),
             Verdict::Begin if members == 1 && self.flags.joins => Verdict::Wait,
             Verdict::Wait if awaiting >= members / 2 => Verdict::Begin,
             verdict => verdict,
