@@ -12,6 +12,7 @@ const REGISTER: &str = "sim/examples/register";
 
 /// The upgrade tests in `server/tests/it`.
 const ROLLING: &str = "etcdctl::upgrade::a_rolling_upgrade_and_a_rollback_under_load_lose_no_write";
+const RECORD: &str = "etcdctl::recovery::the_identity_record_yields_to_a_release_that_ran_since";
 const NO_USERS: &str =
     "etcdctl::auth::replication::an_earlier_release_neither_gets_nor_ignores_users";
 
@@ -19,7 +20,7 @@ const NO_USERS: &str =
 pub(crate) fn check(root: &Path) -> bool {
     let mut passed = check_release(root, WITHOUT_AUTH, &[ROLLING, NO_USERS]);
     for commit in RELEASES {
-        passed &= check_release(root, commit, &[ROLLING]);
+        passed &= check_release(root, commit, &[ROLLING, RECORD]);
     }
     passed
 }
