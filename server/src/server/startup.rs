@@ -145,6 +145,7 @@ impl Startup {
         if planted!("sole_voter_founds_again") && is_empty && self.is_alone() {
             self.record.phase = Phase::Blank;
         }
+        let is_unread = [&self.contents.log, &self.contents.state].contains(&&Part::Unreadable);
         let has_log = self.contents.loss != Some(Loss::Log);
         self.record.phase = match self.record.phase {
             Phase::Blank if is_empty => return self.begin_blank(),
@@ -152,7 +153,8 @@ impl Startup {
                 self.set_aside_all(slot);
                 return self.emit([Effect::List]);
             }
-            Phase::Erasing if self.contents.data.has_writes => {
+            // An earlier release may have served here since.
+            Phase::Erasing if self.contents.data.has_writes || is_unread => {
                 Phase::Conflict(Record::unknown_peer(self.record.identity))
             }
             Phase::Erasing if self.flags.forces => {

@@ -215,7 +215,7 @@ impl Startup {
         if self.voters().count() - peers.len() < self.quorum() {
             self.wait(Wait::Forked { peers });
         } else {
-            self.start();
+            self.start_unless_contradicted();
         }
     }
 
@@ -223,7 +223,9 @@ impl Startup {
     fn start_unless_removed(&mut self) {
         let accepts = |it: &Reply| it.condition() == Condition::Serving && !self.is_foreign(it);
         match self.removed_by() {
-            None if self.listed_responses().any(|(_, it)| accepts(it)) => self.start(),
+            None if self.listed_responses().any(|(_, it)| accepts(it)) => {
+                self.start_unless_contradicted()
+            }
             by => self.exit(Exit::Removed(by.unwrap_or(self.id()))),
         }
     }
