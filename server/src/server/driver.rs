@@ -182,9 +182,7 @@ impl Driver {
             Exit::Fail => error,
             Exit::Restart => Fatal::StartsAnew(Box::new(error)),
             Exit::BeyondHelp => Fatal::BeyondHelp(Box::new(error)),
-            Exit::DiskLost(peer, life) => {
-                Fatal::BeyondHelp(Box::new(Fatal::DiskLost { peer, life }))
-            }
+            Exit::Wiped(peer, life) => Fatal::StartsAnew(Box::new(Fatal::DiskLost { peer, life })),
             Exit::StateLost(start) => Fatal::StateLost { start },
             Exit::BadFlags => self.host.config.identity().map_or_else(Fatal::from, |_| error),
             Exit::NotAMember => {
@@ -275,9 +273,7 @@ impl Driver {
         let Host { config, platform, .. } = &self.host;
         let found = contents::examine(config, platform, identity, reading).await?;
         let has_files = found.contents.log != Part::Absent || found.contents.state != Part::Absent;
-        if let Some(error) =
-            found.error.as_ref().filter(|_| has_files && reading == Reading::Together)
-        {
+        if let Some(error) = found.error.as_ref().filter(|_| has_files && self.error.is_none()) {
             tracing::warn!(%error, "cannot start from this member's files");
         }
         (self.opened, self.error) = (found.opened, found.error);

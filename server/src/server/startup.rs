@@ -50,7 +50,6 @@ pub(super) struct Startup {
     rejoin: Option<BootId>,
     /// The boot under which the member takes part in Raft, once it does.
     running: Option<BootId>,
-    has_reopened: bool,
     has_scrubbed: bool,
     /// A repair waits for room in `set-aside/`.
     needs_room: bool,
@@ -69,7 +68,6 @@ impl Startup {
             peers: Peers::default(),
             rejoin: None,
             running: None,
-            has_reopened: false,
             has_scrubbed: false,
             needs_room: false,
             effects: Vec::new(),
@@ -164,6 +162,7 @@ impl Startup {
             // The flags may name only this member, so it stays in this phase until that cluster lists it again.
             Phase::Erasing => return self.survey(),
             Phase::Blank | Phase::Wiped | Phase::WalUnread if has_log => Phase::Active,
+            Phase::Wiped if !is_empty => Phase::WalUnread,
             Phase::Blank | Phase::Active if !has_log => Phase::WalUnread,
             phase => phase,
         };

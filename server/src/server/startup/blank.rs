@@ -49,13 +49,10 @@ impl Startup {
             Verdict::Begin => self.boot_first(),
             Verdict::Known(peer) => {
                 probe!("wiped member does not bootstrap");
-                tracing::warn!(
-                    "the data directory is empty, but member {peer:x} already knows this member: its disk was lost"
-                );
                 self.record.phase = Phase::Wiped;
                 self.save();
                 self.save_members();
-                self.decide_used();
+                self.exit(Exit::Wiped(peer, self.peers.responses[&peer].status().life));
             }
             Verdict::Removed(by) if !self.flags.joins => self.exit(Exit::Removed(by)),
             Verdict::Removed(_) => self.look_up_again(),

@@ -119,8 +119,8 @@ pub(in crate::server) enum Exit {
     Restart,
     /// The WAL is lost, and the other members cannot readmit this one.
     BeyondHelp,
-    /// The same for an empty directory, whose earlier boot this peer knows.
-    DiskLost(NodeId, BootId),
+    /// This peer knows an earlier boot of the member in an empty directory. The next process rejoins.
+    Wiped(NodeId, BootId),
     StateLost(Index),
     BadFlags,
     NotAMember,

@@ -162,14 +162,7 @@ impl Startup {
                 None => self.wait(reason),
             },
             // Any peer may know of a larger cluster, so this needs them all.
-            None if has_asked_all && !self.others_have_quorum() => {
-                let knows =
-                    self.listed_responses().find(|(_, it)| it.status().life.incarnation != 0);
-                let wiped = knows.filter(|_| self.record.phase == Phase::Wiped);
-                self.exit(
-                    wiped.map_or(Exit::BeyondHelp, |(id, it)| Exit::DiskLost(id, it.status().life)),
-                );
-            }
+            None if has_asked_all && !self.others_have_quorum() => self.exit(Exit::BeyondHelp),
             None if self.may_reopen() && self.peers.waited >= REOPEN_AFTER => {
                 self.emit([Effect::List])
             }

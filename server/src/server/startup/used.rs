@@ -10,7 +10,7 @@ use mettle_core::node::wait_reasons::Wait;
 use mettle_core::peer::Condition;
 
 use super::peers::{lists, owner_of};
-use super::{Boot, Effect, Exit, Phase, RETRY_DELAY, Reply, Startup, StateFault};
+use super::{Boot, Effect, Exit, Marker, Phase, Reply, Startup, StateFault};
 use crate::planted;
 
 impl Startup {
@@ -27,28 +27,26 @@ impl Startup {
         {
             return;
         }
-        let is_new_fault = self.contents.loss == Some(Loss::State)
+        let is_state_lost = self.contents.loss == Some(Loss::State)
             && self.record.state.is_none()
             && !self.needs_log();
-        if is_new_fault {
+        if is_state_lost {
             self.record.state = Some(StateFault::Damaged);
         }
         // Ids that only the flags supply may be wrong, and must not outlast them.
         let Self { files, contents, .. } = &*self;
-        if files.record.is_some()
+        let is_sure = files.record.is_some()
             || files.members.is_some()
             || files.owner.is_some()
-            || contents.state.is_read()
-        {
+            || contents.state.is_read();
+        let is_log_lost =
+            self.record.phase == Phase::WalUnread && !files.markers.contains(&Marker::LogUnread);
+        if is_sure {
             self.save();
         }
-        if is_new_fault {
+        // A repair begins in a new process, which reads the files once more: a read error may pass.
+        if is_state_lost || is_log_lost && is_sure && self.others_have_quorum() {
             self.exit(Exit::Restart);
-        } else if self.record.phase == Phase::WalUnread
-            && !std::mem::replace(&mut self.has_reopened, true)
-        {
-            // A read error may pass, and a rejoin is costly.
-            self.emit([Effect::Sleep(RETRY_DELAY), Effect::List]);
         } else if self.needs_state() && self.contents.start == 0 {
             self.rebuild_state();
         } else if self.is_lone_start() {
