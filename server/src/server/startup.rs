@@ -189,7 +189,7 @@ impl Startup {
     }
 
     fn on_booted(&mut self, boot: BootId) {
-        self.running = Some(boot);
+        (self.running, self.contents.is_sound) = (Some(boot), true);
         self.record.is_forced = self.flags.forces;
         // A member that resumes from an old copy stays one until it has caught up.
         if self.record.phase != Phase::OldCopy {

@@ -10,7 +10,7 @@ use mettle_core::node::wait_reasons::Wait;
 use mettle_core::peer::Condition;
 
 use super::peers::{lists, owner_of};
-use super::{Boot, Effect, Exit, Marker, Phase, Reply, Startup, StateFault};
+use super::{Boot, Exit, Marker, Phase, Reply, Startup, StateFault};
 use crate::planted;
 
 impl Startup {
