@@ -17,7 +17,7 @@ const UNLISTED_MAX: Duration = Duration::from_secs(8);
 
 impl Startup {
     pub(super) fn begin_blank(&mut self) {
-        // An attempt that ended before its first boot binds nobody.
+        // An attempt that ended before its first boot does not fix the ids.
         if self.members.is_empty() {
             self.erase();
             return self.emit([Effect::List]);

@@ -1,4 +1,4 @@
-//! The only voter needs nobody's vote, so only the members that dial it can show that its directory is out of date.
+//! The only voter needs no other vote, so only the members that dial it can show that its directory is out of date.
 //!
 //! A directory that has never held a write then joins them. Any other keeps its ids and its files, and waits for an
 //! operator to choose a history.
