@@ -23,7 +23,9 @@ impl Startup {
     fn may_join(&self) -> bool {
         let lineage = &self.contents.data.history.lineage;
         let is_deliberate = lineage.is_restored() || lineage.tenures.iter().any(|it| it.is_forced);
-        self.contents.is_sound && !self.contents.data.has_writes && !is_deliberate
+        // Whatever was set aside may hold writes.
+        let has_writes = self.contents.data.has_writes || self.files.free_slot != Some(1);
+        self.contents.is_sound && !has_writes && !is_deliberate
     }
 
     /// Returns the callers that this member's history does not explain.
