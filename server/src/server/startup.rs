@@ -7,6 +7,9 @@ mod blank;
 mod conflict;
 mod effect;
 mod event;
+#[cfg(test)]
+#[cfg(not(madsim))]
+mod model;
 mod peers;
 mod record;
 mod repair;

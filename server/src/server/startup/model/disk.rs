@@ -1,0 +1,178 @@
+//! A data directory, and what `data_dir::list` and `contents::examine` make of it.
+
+use mettle_core::consensus::types::NodeId;
+use mettle_core::identity::BootId;
+use mettle_core::node::Loss;
+use mettle_core::node::membership::members_file::MembersFile;
+use mettle_core::peer::History;
+
+use super::log::{Ids, Keyed, Log, Member, Writes, identity, records};
+use crate::server::startup::{Contents, Data, Files, Marker, Part, Reading, Record};
+
+#[derive(Clone, Debug, Default, Hash, PartialEq)]
+pub(super) struct Disk {
+    pub record: Option<Keyed<Record>>,
+    /// One bit for each of [`Marker::FILES`].
+    pub markers: u16,
+    pub members: Option<Keyed<Listing>>,
+    pub met: Vec<(NodeId, BootId)>,
+    pub wal: Option<Wal>,
+    pub store: Option<Store>,
+    /// The writes in the WAL and in the store of each subdirectory of `set-aside/`.
+    pub set_aside: Vec<[Option<Writes>; 2]>,
+    pub is_full: bool,
+    /// Ghost state: the ids under which the directory has held a write.
+    pub held: Option<Ids>,
+    /// Ghost state: a process has announced a conflict under its own cluster id, and no operator has ended it.
+    pub is_contradicted: bool,
+    /// Ghost state: the member was removed before the run began, in a history that the cluster may have lost.
+    pub was_removed: bool,
+}
+
+/// The `members` file.
+#[derive(Clone, Debug, Hash)]
+pub(super) struct Listing {
+    pub ids: Ids,
+    pub founders: Vec<Member>,
+    pub members: Vec<Member>,
+}
+
+#[derive(Clone, Debug, Default, Hash, PartialEq)]
+pub(super) struct Wal {
+    pub owner: Ids,
+    pub boot: BootId,
+    pub term: u64,
+    /// The WAL holds only the part of `log` that follows this.
+    pub start: Log,
+    pub log: Log,
+    /// It does not open, but salvage can still read its writes.
+    pub is_damaged: bool,
+    /// Ghost state: the member has promised more than this WAL shows.
+    pub forgot: Option<Forgetting>,
+}
+
+#[derive(Clone, Copy, Debug, Hash, PartialEq)]
+pub(super) enum Forgetting {
+    OldCopy,
+    Empty,
+}
+
+#[derive(Clone, Debug, Default, Hash, PartialEq)]
+pub(super) struct Store {
+    pub owner: Ids,
+    pub log: Log,
+    /// Nothing has been applied since it came from a snapshot.
+    pub is_installed: bool,
+    pub is_damaged: bool,
+}
+
+pub(super) fn bits(markers: impl IntoIterator<Item = Marker>) -> u16 {
+    markers.into_iter().map(|it| 1 << it as u16).sum()
+}
+
+impl Wal {
+    pub(super) fn writes(&self) -> Writes {
+        self.log.writes & !self.start.writes
+    }
+}
+
+impl Disk {
+    /// Returns the writes that any tool could still read here.
+    pub(super) fn copies(&self) -> Writes {
+        let live =
+            [self.wal.as_ref().map(Wal::writes), self.store.as_ref().map(|it| it.log.writes)];
+        self.set_aside.iter().flatten().chain(&live).flatten().fold(0, |all, it| all | it)
+    }
+
+    pub(super) fn files(&self) -> Files {
+        let has = |marker: &Marker| self.markers & bits([*marker]) != 0;
+        Files {
+            record: self.record.as_deref().cloned(),
+            markers: Marker::FILES.iter().map(|it| it.0).filter(has).collect(),
+            members: self.members.as_ref().map(|it| MembersFile {
+                founders: records(&it.founders),
+                members: records(&it.members),
+                identity: Some(identity(it.ids)),
+            }),
+            owner: self.wal.as_ref().map(|it| identity(it.owner)),
+            has_log: self.wal.is_some(),
+            has_state: self.store.is_some(),
+            free_slot: (!self.is_full).then_some(self.set_aside.len() as u8 + 1),
+        }
+    }
+
+    /// Returns the WAL if it opens and has been used.
+    pub(super) fn readable_wal(&self) -> Option<&Wal> {
+        self.wal.as_ref().filter(|it| !it.is_damaged && it.boot.incarnation != 0)
+    }
+
+    /// Returns the part that is missing, damaged or behind the other, if the two are opened together.
+    pub(super) fn loss(&self) -> Option<Loss> {
+        let Some(wal) = self.readable_wal() else { return Some(Loss::Log) };
+        let Some(store) = &self.store else {
+            return (wal.start.index() > 0).then_some(Loss::State);
+        };
+        if store.is_damaged || store.log.index() < wal.start.index() {
+            return Some(Loss::State);
+        }
+        let is_another_life = store.log.life(wal.owner.1).is_some_and(|(known, _)| {
+            wal.boot.disks_lost() <= known.disks_lost()
+                && (known.incarnation != wal.boot.incarnation || wal.boot.boot < known.boot)
+        });
+        let is_behind = store.log.index() > wal.log.index() && !store.is_installed;
+        (is_another_life || is_behind).then_some(Loss::Log)
+    }
+
+    /// Makes the changes of opening both parts together: creates the store, and records an installed snapshot.
+    pub(super) fn reconcile(&mut self) {
+        let Some(owner) = self.readable_wal().map(|it| it.owner) else { return };
+        let log = self.store.get_or_insert_with(|| Store { owner, ..Store::default() }).log.clone();
+        let is_sound = self.loss().is_none();
+        if let Some(wal) = self.wal.as_mut().filter(|it| is_sound && it.log.index() < log.index()) {
+            wal.term = wal.term.max(log.last().term);
+            (wal.start, wal.log) = (log.clone(), log);
+        }
+    }
+
+    /// Returns `None` if a file belongs to another member.
+    pub(super) fn contents(&self, ids: Ids, reading: Reading) -> Option<Contents> {
+        let opened = self.wal.as_ref().filter(|_| reading != Reading::StateOnly);
+        let store = self.store.as_ref().filter(|it| !it.is_damaged);
+        if opened.is_some_and(|it| it.owner != ids) || store.is_some_and(|it| it.owner != ids) {
+            return None;
+        }
+        let mut contents = Contents { loss: Some(Loss::Log), ..Contents::default() };
+        if let Some(store) = store.filter(|it| it.log.index() > 0) {
+            contents.state = Part::Read(store.log.history.clone());
+            let Data { history, has_writes, .. } = store.log.data();
+            contents.data = Data { history, has_writes, ..Data::default() };
+        } else if self.store.is_some() && store.is_none() {
+            contents.state = Part::Unreadable;
+        }
+        let Some(wal) = opened.and(self.readable_wal()) else {
+            if self.wal.is_some() && opened.is_none_or(|it| it.is_damaged) {
+                contents.log = Part::Unreadable;
+            }
+            return Some(contents);
+        };
+        let (start, history) = (wal.start.index(), &wal.log.history);
+        let has_lineage = history.lineage.tenures.last().is_some_and(|it| it.index > start)
+            || store.is_some_and(|it| it.log.index() >= start);
+        contents.data.history = if has_lineage { history.clone() } else { History::default() };
+        contents.data.has_writes |= wal.writes() != 0;
+        contents.log = Part::Read(contents.data.history.clone());
+        (contents.boot, contents.term, contents.start) = (wal.boot, wal.term, start);
+        if wal.log.founders.0 > start {
+            contents.founders = records(&wal.log.founders.1);
+        }
+        contents.loss = (contents.state == Part::Unreadable).then_some(Loss::State);
+        if reading == Reading::Together {
+            contents.loss = self.loss();
+            contents.is_sound = contents.loss.is_none();
+        }
+        if contents.is_sound {
+            contents.data = wal.log.data();
+        }
+        Some(contents)
+    }
+}
