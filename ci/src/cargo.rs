@@ -58,16 +58,18 @@ pub(crate) fn extras(root: &Path) -> bool {
     let clippy = "clippy --workspace --all-features";
     let test =
         "test --all-features -p mettle-core -p mettle-server -p mettle-search -p mettle-check";
+    let optimised = "test -p mettle-server --features stateright --config profile.dev.package.mettle-server.opt-level=2";
     let steps = [
         ("clippy, all features", clippy, "--tests -- -D warnings"),
         // Unlike `--all-targets`, a pattern includes the targets with `test = false` or `bench = false`.
         ("clippy, all programs", clippy, "--test * --bench * -- -D warnings"),
         ("model checking", test, "--lib -- --include-ignored consensus::tests::model:: stateright"),
+        ("models of startup", optimised, "--lib -- --ignored startup::model::"),
         ("benchmarks", test, "--bench store_and_raft --bench wall_time --bench parsers"),
     ];
     steps.map(|(what, command, targets)| {
         run(root, what, &command.split(' ').chain(targets.split(' ')).collect::<Vec<_>>())
-    }) == [true; 4]
+    }) == [true; 5]
 }
 
 /// The crates whose unit tests also run in the simulated build.

@@ -123,19 +123,18 @@ impl Startup {
 
     /// Handles a recorded conflict at startup. Returns whether the member halts.
     pub(super) fn halts_in_conflict(&mut self) -> bool {
-        match self.record.phase {
-            Phase::Conflict(_) if self.may_join() => {}
-            // A write arrived before the previous process stopped.
-            Phase::Conflict(peer) if peer != self.peer(peer.member_id) => {
-                self.record.phase = Phase::Active
-            }
-            Phase::Conflict(peer) => {
-                self.halt(peer);
-                return true;
-            }
-            _ => {}
+        let Phase::Conflict(peer) = self.record.phase else { return false };
+        if self.may_join() {
+            return false;
         }
-        false
+        let is_own_cluster = peer == self.peer(peer.member_id);
+        if is_own_cluster {
+            self.halt(peer);
+        } else {
+            // A write arrived before the previous process stopped.
+            self.record.phase = Phase::Active;
+        }
+        is_own_cluster
     }
 
     fn halt(&mut self, peer: Identity) {

@@ -137,7 +137,7 @@ impl Startup {
             (Some(method), _) => self.finish_state(method),
             _ if self.is_on_its_own() => self.exit(Exit::StateLost(self.contents.start)),
             (None, Some(from)) => {
-                self.emit([Effect::Wait(Wait::State), Effect::Fetch(from, BootId::default())])
+                self.emit([Effect::Wait(Wait::State), Effect::Fetch(from, BootId::default())]);
             }
             (None, None) => self.wait(Wait::State),
         }
@@ -150,7 +150,7 @@ impl Startup {
         let has_asked_all = self.listed_responses().count() + 1 >= self.members.len();
         match self.removed_by() {
             Some(_) if self.record.phase == Phase::Wiped && self.flags.joins => {
-                self.look_up_again()
+                self.look_up_again();
             }
             Some(by) => self.exit(Exit::Removed(by)),
             None if self.is_served() => self.rejoin(reason),
@@ -164,7 +164,7 @@ impl Startup {
             // Any peer may know of a larger cluster, so this needs them all.
             None if has_asked_all && !self.others_have_quorum() => self.exit(Exit::BeyondHelp),
             None if self.may_reopen() && self.peers.waited >= REOPEN_AFTER => {
-                self.emit([Effect::List])
+                self.emit([Effect::List]);
             }
             None => self.wait(reason),
         }

@@ -21,10 +21,7 @@ impl Startup {
                  without it"
             );
         }
-        if matches!(self.record.phase, Phase::Conflict(_))
-            && !self.is_forcing()
-            && self.halts_in_conflict()
-        {
+        if !self.is_forcing() && self.halts_in_conflict() {
             return;
         }
         let is_state_lost = self.contents.loss == Some(Loss::State)
@@ -137,9 +134,9 @@ impl Startup {
             let is_sure = |cluster_id, reply: &Reply| {
                 reply.has_leader || cluster_id != self.record.identity.cluster_id
             };
-            let sure =
+            let mut sure =
                 self.peers.rosters().filter(|(reply, roster)| is_sure(roster.cluster_id, reply));
-            return sure.filter_map(|(_, roster)| self.place_in(roster)).next();
+            return sure.find_map(|(_, roster)| self.place_in(roster));
         }
         let own = owner_of(&self.members, urls).filter(|_| self.confirmed_by_file().is_none());
         let owner = match self.newest_list() {
@@ -222,7 +219,7 @@ impl Startup {
         let accepts = |it: &Reply| it.condition() == Condition::Serving && !self.is_foreign(it);
         match self.removed_by() {
             None if self.listed_responses().any(|(_, it)| accepts(it)) => {
-                self.start_unless_contradicted()
+                self.start_unless_contradicted();
             }
             by => self.exit(Exit::Removed(by.unwrap_or(self.id()))),
         }
