@@ -50,6 +50,7 @@ impl Startup {
             Verdict::Known(peer) => {
                 probe!("wiped member does not bootstrap");
                 self.record.phase = Phase::Wiped;
+                self.spend_force();
                 self.save();
                 self.save_members();
                 self.exit(Exit::Wiped(peer, self.peers.responses[&peer].status().life));
@@ -177,10 +178,16 @@ impl Startup {
         }
     }
 
-    fn boot_first(&mut self) {
-        if self.flags.forces {
+    /// The flag must not apply later, to the data that this member gets from its peers.
+    fn spend_force(&mut self) {
+        if self.is_forcing() {
             tracing::warn!("--force-new-cluster has no effect: the data directory is empty");
+            self.record.is_forced = true;
         }
+    }
+
+    fn boot_first(&mut self) {
+        self.spend_force();
         // The log supplies every later change.
         if !self.record.founders.is_empty() {
             self.members.clone_from(&self.record.founders);
