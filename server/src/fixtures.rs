@@ -2,11 +2,10 @@
 #![cfg_attr(madsim, allow(dead_code, reason = "the tests that open files need a real disk"))]
 
 use bytes::Bytes;
-use mettle_core::command::{Body, Command, Header, LeaderTerm, Lineage, ProposalId, PutRequest};
-use mettle_core::consensus::types::{Entry, Index, Payload, Term};
+use mettle_core::command::{Body, Command, Header, ProposalId, PutRequest};
+use mettle_core::consensus::types::{Entry, Payload};
 use mettle_core::identity::Identity;
 use mettle_core::limits::StoreLimits;
-use mettle_core::peer::{History, Position};
 
 pub(crate) const IDENTITY: Identity = Identity { cluster_id: 0xc1, member_id: 0xa };
 
@@ -35,20 +34,4 @@ pub(crate) fn put(key: &str, value: &str) -> PutRequest {
         ignore_value: false,
         ignore_lease: false,
     }
-}
-
-/// Returns a history whose leaders began at `markers`, each a term, an index and a nonce.
-pub(crate) fn history(markers: &[(Term, Index, u64)], commit: Index) -> History {
-    let tenure = |&(term, index, nonce)| LeaderTerm { term, index, nonce, is_forced: false };
-    let lineage = Lineage {
-        origin: Lineage::EMPTY,
-        tenures: markers.iter().map(tenure).collect(),
-        forgotten: 0,
-    };
-    let at = |index| Position {
-        term: markers.iter().rfind(|it| it.1 <= index).map_or(1, |it| it.0),
-        index,
-    };
-    let last = at(commit.max(markers.last().map_or(0, |it| it.1)));
-    History { lineage, committed: at(commit), last }
 }

@@ -33,7 +33,6 @@ use mettle_core::limits::DRAIN_TIMEOUT;
 use mettle_core::listener::serve;
 use mettle_core::node::event::Event;
 use mettle_core::node::event_loop::election_ticks;
-use mettle_core::node::membership::initial_members::others;
 use mettle_core::node::metrics::Metrics;
 use mettle_core::node::storage::ballast::Ballast;
 use mettle_core::node::storage::ballast_disk::BallastDisk;
@@ -260,7 +259,6 @@ async fn start(
     let Admitted { identity, founders, members, opened } = admitted;
     let (config, platform) =
         (Config { joins: founders.is_empty(), ..host.config.clone() }, host.platform.clone());
-    let others = others(&*platform.net, &members, identity.member_id);
     let (sender, inbox) = mpsc::channel(config.limits.inbox_events);
     let register = load_register(&opened, &config, &platform, identity, &members, &tasks).await;
     let allowance = ByteBudget::new(config.limits.unapplied_bytes);
@@ -293,7 +291,6 @@ async fn start(
         inbox: sender,
         members,
         founders,
-        others,
     };
     let member = Running::start(components, storage);
     member.introduce(witnesses);

@@ -63,13 +63,11 @@ impl Service<Request<Body>> for MetricsService {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        match self.routes.get() {
-            Some(routes) => Box::pin(routes.clone().call(request)),
-            None => {
-                let waiting = self.waiting.lock().expect("lock poisoned");
-                Box::pin(ready(Ok(starting(&request, waiting.as_ref()))))
-            }
+        if let Some(routes) = self.routes.get() {
+            return Box::pin(routes.clone().call(request));
         }
+        let waiting = self.waiting.lock().expect("lock poisoned");
+        Box::pin(ready(Ok(starting(&request, waiting.as_ref()))))
     }
 }
 

@@ -179,7 +179,7 @@ async fn move_file(disk: &Arc<dyn Disk>, from: &str, to: &str, parent: &str) -> 
         match old.read_at(offset, step).await {
             // No tool could read it either, and the member must not stay down for it.
             Err(error) if Unreadable::of(&error).is_some() => {
-                copy_pages(&*old, &*new, offset, step).await?
+                copy_pages(&*old, &*new, offset, step).await?;
             }
             bytes => new.write_at(offset, bytes?.into()).await?,
         }

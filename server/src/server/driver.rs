@@ -227,10 +227,10 @@ impl Driver {
             }
             Effect::Save(record) => data_dir::save(disk, &record).await?,
             Effect::SaveMembers(file) => {
-                file.write(&**disk).await.map_err(Fatal::io("write the members file"))?
+                file.write(&**disk).await.map_err(Fatal::io("write the members file"))?;
             }
             Effect::SetAside { slot, with_log } => {
-                data_dir::set_aside(disk, slot, with_log).await?
+                data_dir::set_aside(disk, slot, with_log).await?;
             }
             Effect::RemoveState => data_dir::remove_state(disk).await?,
             Effect::InstallState => {

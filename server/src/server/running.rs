@@ -1,7 +1,5 @@
 //! Spawns a member's tasks: first the WAL writer, the lessor and the applier, then those that serve clients.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, RwLock};
 
 use mettle_core::auth::{AuthConfig, Authenticator};
@@ -55,7 +53,6 @@ pub(super) struct Components {
     pub(super) inbox: mpsc::Sender<Event>,
     pub(super) members: Vec<MemberRecord>,
     pub(super) founders: Vec<MemberRecord>,
-    pub(super) others: BTreeMap<u64, SocketAddr>,
 }
 
 /// A member whose background tasks are running.
@@ -74,12 +71,10 @@ impl Running {
             ballast,
             identity,
             register,
-            allowance,
             traffic,
             metrics,
             tasks,
             inbox,
-            others,
             ..
         } = components;
         let Storage { mut wal, mut store, core, beginning, markers, policy_age } = storage;
@@ -92,7 +87,7 @@ impl Running {
             LocalPeer { speaker: PeerHello { identity, beginning }, shown: register.own().clone() };
         let listed = components.members.iter().find(|it| it.id == identity.member_id);
         let settings = connection_settings(&config, &traffic, listed);
-        let peers = Peers::connect(own, &platform, &others, settings, &inbox, Arc::new(spawn));
+        let peers = Peers::connect(own, &platform, &[].into(), settings, &inbox, Arc::new(spawn));
         peers.follow_members(&components.members);
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
@@ -138,7 +133,8 @@ impl Running {
         tasks.spawn_lasting("lessor", lessor::run(handle.clone(), asked, relayed));
         // Not `spawn_lasting`: at shutdown the applier returns before the event loop does.
         tasks.spawn("applier", applier::run(shared.clone(), applier_jobs, tasks.clone()));
-        let mut event_loop = EventLoop::new(core, shared, peers, allowance, writer, applier);
+        let mut event_loop =
+            EventLoop::new(core, shared, peers, components.allowance, writer, applier);
         event_loop.resume_markers(markers);
         Running { tasks, event_loop, handle, drain: Drain::new(is_endless) }
     }

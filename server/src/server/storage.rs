@@ -85,7 +85,7 @@ impl Opened {
             Boot::First | Boot::Again => {}
             Boot::Force(members) => self.force(members, platform.entropy.next_u64()).await?,
             Boot::Resume { floor, term, disks_lost } => {
-                self.resume(floor, term, disks_lost).await?
+                self.resume(floor, term, disks_lost).await?;
             }
         }
         self.boot = match self.boot.incarnation {
