@@ -211,7 +211,7 @@ impl Driver {
             }
             Effect::Open(identity, reading) => return self.open(identity, reading).await.map(Some),
             Effect::Survey { identity, contacts, window, rejoin } => {
-                self.identity = identity;
+                self.set_identity(identity);
                 return Ok(Some(self.survey(contacts, window, rejoin).await));
             }
             Effect::Listen => return Ok(Some(self.listen().await)),
@@ -222,7 +222,7 @@ impl Driver {
                 return Ok(Some(Event::Fetched(self.fetch(&from, boot).await?)));
             }
             Effect::Boot { how, identity, founders, members } => {
-                self.identity = identity;
+                self.set_identity(identity);
                 return Ok(Some(Event::Booted(self.boot(how, &founders, &members).await?)));
             }
             Effect::Save(record) => data_dir::save(disk, &record).await?,
@@ -262,6 +262,16 @@ impl Driver {
         Ok(None)
     }
 
+    fn set_identity(&mut self, identity: Identity) {
+        if std::mem::replace(&mut self.identity, identity) != identity && identity.member_id != 0 {
+            tracing::info!(
+                member = format_args!("{:x}", identity.member_id),
+                cluster = format_args!("{:x}", identity.cluster_id),
+                "determined the member and cluster ids"
+            );
+        }
+    }
+
     pub(super) fn explain(&mut self, reason: &Wait) {
         let Host { config, platform, pages, .. } = &self.host;
         self.reminder.say(platform.clock.now(), config.kind(), reason);
@@ -269,7 +279,7 @@ impl Driver {
     }
 
     async fn open(&mut self, identity: Identity, reading: Reading) -> Result<Event, Fatal> {
-        self.identity = identity;
+        self.set_identity(identity);
         let Host { config, platform, .. } = &self.host;
         let found = contents::examine(config, platform, identity, reading).await?;
         let has_files = found.contents.log != Part::Absent || found.contents.state != Part::Absent;
@@ -298,12 +308,7 @@ impl Driver {
         founders: &[MemberRecord],
         members: &[MemberRecord],
     ) -> Result<BootId, Fatal> {
-        let Identity { cluster_id, member_id } = self.identity;
-        tracing::info!(
-            member = format_args!("{member_id:x}"),
-            cluster = format_args!("{cluster_id:x}"),
-            "determined the member and cluster ids"
-        );
+        let member_id = self.identity.member_id;
         let cluster = self.opened.as_ref().map(|it| it.store.cluster()).unwrap_or_default();
         self.host
             .config

@@ -145,14 +145,14 @@ fn a_rollback_after_a_crash_is_safe() {
 
 #[test]
 #[cfg(feature = "stateright")]
-#[ignore = "slow: run it optimised"]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn more_directories_are_safe_at_every_crash() {
     check("one directory", one_directory(11, budget(0, 1, 0)));
 }
 
 #[test]
 #[cfg(feature = "stateright")]
-#[ignore = "slow: run it optimised"]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn small_clusters_survive_two_incidents_a_crash_and_a_write() {
     let sole = Cluster::new(Shape::Sole);
     let clusters = [
@@ -171,7 +171,7 @@ fn small_clusters_survive_two_incidents_a_crash_and_a_write() {
 
 #[test]
 #[cfg(feature = "stateright")]
-#[ignore = "slow: run it optimised"]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn three_voters_survive_two_incidents_and_a_crash() {
     let founded = Cluster { is_compacted: false, ..Cluster::new(Shape::Three) };
     let model = cluster(&[founded, Cluster::new(Shape::Grown)], &INCIDENTS, budget(2, 1, 0));
