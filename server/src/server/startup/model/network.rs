@@ -75,7 +75,7 @@ impl Machine {
         if self.log().members.is_empty() { &raft.members } else { &self.log().members }
     }
 
-    /// Returns the members that Raft counts. One that joined counts nobody until its log says so.
+    /// Returns the members that Raft counts. One that joined counts none until its log names them.
     pub(super) fn config(&self) -> &[Member] {
         let Some(raft) = self.raft() else { return &[] };
         if self.log().members.is_empty() { &raft.founders } else { &self.log().members }

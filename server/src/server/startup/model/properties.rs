@@ -23,7 +23,7 @@ pub(super) enum Promise {
     ExistingNeverFounds,
     /// No member gives up while a reachable peer could repair it or tell it of its removal.
     NobodyGivesUpEarly,
-    /// No member erases its directory and starts anew for ever.
+    /// No member erases its directory and restarts in an endless loop.
     ErasingEnds,
     /// Every acknowledged write is in each later leader's log, unless it was discarded or an assumption failed.
     LeadersHaveAllWrites,
@@ -213,7 +213,7 @@ impl Run {
             () if own.log().index() == 0 => Some(Assumption::NoEmptyQuorum),
             () => it.raft()?.founders.is_empty().then_some(Assumption::AddedMemberWasSeen),
         });
-        // A history that has begun anew may lose a write only later, when the other one goes on.
+        // A history that has restarted may lose a write only later, when the other one goes on.
         let has_begun_anew = own.log().index() == 0 || own.is_sole_voter();
         self.world.ghost.split = split.or(forgotten.filter(|_| has_begun_anew));
         if missing != 0 {

@@ -236,7 +236,7 @@ impl Run {
         let mut serving =
             self.world.peers(m, cluster).map(|it| it.1).filter(|it| it.serves()).peekable();
         if serving.peek().is_some() {
-            // A restore or a force has replaced its cluster, and nobody that it knows can tell it so.
+            // A restore or a force has replaced its cluster, and no peer that it knows can report that.
             return serving.all(|it| {
                 it.roster().iter().all(|it| it.id != id)
                     && !(own.knows(it) && it.log().removed.contains(&id))
