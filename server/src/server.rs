@@ -1,8 +1,8 @@
 //! Assembles a member and runs it until it is stopped or fails.
 //!
-//! The data directory is locked and the ports are bound before anything is written. Then `startup` decides how the member
-//! starts, and `driver` opens the WAL and the store, queries the peers and repairs any damage. Only then are clients served; the peer and
-//! metrics ports respond from the start.
+//! The data directory is locked and the ports are bound before anything is written. Then `startup` decides how the
+//! member starts, and `driver` opens the WAL and the store, queries the peers and repairs any damage. Only then are
+//! clients served; the peer and metrics ports respond from the start.
 
 mod contents;
 mod data_dir;
@@ -24,10 +24,8 @@ use std::time::Duration;
 
 use futures_util::future::maybe_done;
 use mettle_core::auth::AuthConfig;
-use mettle_core::command::MemberRecord;
 use mettle_core::config::Config;
-use mettle_core::consensus;
-use mettle_core::identity::Identity;
+use mettle_core::consensus::{self, types::NodeId};
 use mettle_core::internal::{BallastInternals as _, EventLoopInternals as _, HandleInternals as _};
 use mettle_core::limits::DRAIN_TIMEOUT;
 use mettle_core::listener::serve;
@@ -38,18 +36,19 @@ use mettle_core::node::storage::ballast::Ballast;
 use mettle_core::node::storage::ballast_disk::BallastDisk;
 use mettle_core::node::wait_reasons::{REMIND_AFTER, Wait};
 use mettle_core::node::{BudgetedInbox, Fatal, Tasks, membership::known_peers_file};
-use mettle_core::peer::{ByteBudget, PeerRegistry, PeerService};
+use mettle_core::peer::{ByteBudget, PeerService};
 use mettle_core::platform::{Platform, timeout};
 use tokio::sync::mpsc;
 
 use crate::api::AccessConfig;
 use crate::planted;
-use driver::{Admitted, Driver, Host, Outcome};
+use driver::{Driver, Host, Outcome};
 use listeners::{ClientListener, Listeners, PeerPort, client_settings, serve_peers};
 pub use offline::{Stopped, open_stopped};
 pub use restore::{Origin, restore, restore_as};
 use running::{Components, Running};
 pub use salvage::{Salvaged, salvage};
+use startup::ClusterView;
 use storage::Opened;
 #[cfg(madsim)]
 pub use storage::reconcile;
@@ -214,13 +213,13 @@ async fn begin(
     serve_peers(peer, port.clone(), &platform, &tasks);
     let metrics = Arc::new(Metrics::default());
     let driver = driver.insert(Driver::new(Host { config, platform, port, metrics, pages }));
-    let admitted = match Box::pin(driver.run()).await? {
-        Outcome::Serve(admitted) => *admitted,
+    let (view, opened) = match Box::pin(driver.run()).await? {
+        Outcome::Serve(view, opened) => (view, *opened),
         Outcome::Halt(reason) => match halt(driver, &reason, client, &tasks).await {},
         Outcome::End => return Err(None),
     };
-    let last_index = admitted.opened.last_index();
-    let (member, inbox) = start(&driver.host, admitted, access.auth, ballast, tasks).await?;
+    let last_index = opened.last_index();
+    let (member, inbox) = start(&driver.host, view, opened, access.auth, ballast, tasks).await?;
     member.serve_clients(client, &driver.host.pages, access.http, driver.caught_up.clone());
     driver.attach(member.handle.clone(), last_index);
     Ok((member, inbox))
@@ -251,16 +250,20 @@ async fn halt(
 /// Opens the peer port for Raft, and starts the member's tasks.
 async fn start(
     host: &Host,
-    admitted: Admitted,
+    ClusterView { identity, founders, members }: ClusterView,
+    opened: Opened,
     auth: AuthConfig,
     ballast: Arc<Ballast>,
     tasks: Tasks,
 ) -> Result<(Running, mpsc::Receiver<Event>), Fatal> {
-    let Admitted { identity, founders, members, opened } = admitted;
     let (config, platform) =
         (Config { joins: founders.is_empty(), ..host.config.clone() }, host.platform.clone());
     let (sender, inbox) = mpsc::channel(config.limits.inbox_events);
-    let register = load_register(&opened, &config, &platform, identity, &members, &tasks).await;
+    let met = known_peers_file::read(&*platform.disk, identity).await;
+    let (own, random) = (identity.member_id, platform.entropy.next_u64());
+    let register = Arc::new(opened.register(own, config.kind(), met, &members, random));
+    let writes = known_peers_file::keep(platform.clone(), identity, register.clone());
+    tasks.spawn_lasting("known-peers writer", ok(writes));
     let allowance = ByteBudget::new(config.limits.unapplied_bytes);
     let service = PeerService::new(
         identity,
@@ -272,10 +275,9 @@ async fn start(
     );
     let traffic = service.traffic().clone();
     host.port.open(service);
-    let storage = opened.into_storage(core_config(&config, &platform, identity));
+    let storage = opened.into_storage(core_config(&config, &platform, own));
     ballast.reserve(&platform.disk).await?;
-    let witnesses =
-        members.iter().filter(|member| !member.is_learner && member.id != identity.member_id);
+    let witnesses = members.iter().filter(|member| !member.is_learner && member.id != own);
     let witnesses = witnesses.map(|member| member.id).collect();
     let components = Components {
         config,
@@ -297,30 +299,9 @@ async fn start(
     Ok((member, inbox))
 }
 
-/// Loads the known peers from disk, and spawns the task that persists newly seen ones.
-async fn load_register(
-    opened: &Opened,
-    config: &Config,
-    platform: &Platform,
-    identity: Identity,
-    members: &[MemberRecord],
-    tasks: &Tasks,
-) -> Arc<PeerRegistry> {
-    let met = known_peers_file::read(&*platform.disk, identity).await;
-    let (own, random) = (identity.member_id, platform.entropy.next_u64());
-    let register = Arc::new(opened.register(own, config.kind(), met, members, random));
-    let writes = known_peers_file::keep(platform.clone(), identity, register.clone());
-    tasks.spawn_lasting("known-peers writer", ok(writes));
-    register
-}
-
-fn core_config(
-    config: &Config,
-    platform: &Platform,
-    identity: Identity,
-) -> consensus::types::Config {
+fn core_config(config: &Config, platform: &Platform, id: NodeId) -> consensus::types::Config {
     consensus::types::Config {
-        id: identity.member_id,
+        id,
         election_timeout_ticks: election_ticks(config),
         heartbeat_ticks: 1,
         append_bytes_max: config.limits.append_bytes,

@@ -11,7 +11,7 @@ use mettle_core::node::membership::known_peers_file;
 use mettle_core::node::membership::members_file::{self, MembersFile};
 use mettle_core::node::storage::atomic_file;
 use mettle_core::node::storage::snapshot::{STATE_FILE, ensure_durable, remove_if_there};
-use mettle_core::platform::{Disk, File, Open, Platform, StateFile, Unreadable, blocking};
+use mettle_core::platform::{Disk, Open, Platform, StateFile, Unreadable, blocking};
 use mettle_core::wal;
 
 use super::startup::{Files, Marker, Record};
@@ -24,7 +24,8 @@ const RECORD_SALT: &[u8] = b"identity 1";
 const SET_ASIDE: &str = "set-aside";
 /// Maximum number of subdirectories in `SET_ASIDE`. A repair that needs another one waits.
 const SET_ASIDE_MAX: u8 = 16;
-const COPY_BYTES: usize = 4 << 20;
+/// A file is copied page by page, so that an unreadable page costs no other.
+const PAGE: usize = 4096;
 
 pub(super) async fn list(platform: &Platform, limits: StoreLimits) -> Result<Files, Fatal> {
     let disk = &platform.disk;
@@ -132,12 +133,8 @@ pub(super) async fn set_aside(
     }
     // That move was completed, so these are other files.
     if names_in(disk, &format!("{SET_ASIDE}/{slot}")).await?.iter().any(|it| it == STATE_FILE) {
-        let full = || {
-            failed()(io::Error::other(
-                "set-aside/ is full: move its contents out of the data directory",
-            ))
-        };
-        slot = free_slot(disk).await?.ok_or_else(full)?;
+        let full = "set-aside/ is full: move its contents out of the data directory";
+        slot = free_slot(disk).await?.ok_or_else(|| failed()(io::Error::other(full)))?;
     }
     let directory = format!("{SET_ASIDE}/{slot}");
     let log = format!("{directory}/{}", wal::DIR);
@@ -174,29 +171,17 @@ async fn move_file(disk: &Arc<dyn Disk>, from: &str, to: &str, parent: &str) -> 
         moved => return moved,
     }
     let (old, new) = (disk.open(from, Open::Existing).await?, disk.open(to, Open::Truncate).await?);
-    let step = crate::threshold!(COPY_BYTES, 4096);
-    for offset in (0..old.len().await?).step_by(step) {
-        match old.read_at(offset, step).await {
-            // No tool could read it either, and the member must not stay down for it.
-            Err(error) if Unreadable::of(&error).is_some() => {
-                copy_pages(&*old, &*new, offset, step).await?;
-            }
-            bytes => new.write_at(offset, bytes?.into()).await?,
-        }
+    for offset in (0..old.len().await?).step_by(PAGE) {
+        let page = match old.read_at(offset, PAGE).await {
+            // No tool could read it either. The filler must not look like the WAL's padding.
+            Err(error) if Unreadable::of(&error).is_some() => vec![0xff; PAGE],
+            page => page?,
+        };
+        new.write_at(offset, page.into()).await?;
     }
     new.sync_data().await?;
     disk.sync_dir(parent).await?;
     disk.remove(from).await
-}
-
-/// Copies the readable pages of a range. The others are filled so that they do not look like padding.
-async fn copy_pages(old: &dyn File, new: &dyn File, start: u64, len: usize) -> io::Result<()> {
-    const PAGE: usize = 4096;
-    for offset in (start..old.len().await?.min(start + len as u64)).step_by(PAGE) {
-        let page = old.read_at(offset, PAGE).await.unwrap_or_else(|_| vec![0xff; PAGE]);
-        new.write_at(offset, page.into()).await?;
-    }
-    Ok(())
 }
 
 async fn free_slot(disk: &Arc<dyn Disk>) -> Result<Option<u8>, Fatal> {

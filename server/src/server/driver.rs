@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mettle_core::command::MemberRecord;
 use mettle_core::config::Config;
 use mettle_core::consensus::types::{HardState, Index, SafetyViolation};
 use mettle_core::identity::{BootId, Identity};
@@ -28,7 +27,8 @@ use tokio::sync::Notify;
 use super::listeners::PeerPort;
 use super::membership;
 use super::startup::{
-    Boot, Data, Effect, Event, Exit, Failure, Flags, Part, Reading, Startup, StateFault,
+    Boot, ClusterView, Data, Effect, Event, Exit, Failure, Flags, Part, Reading, Startup,
+    StateFault,
 };
 use super::storage::{Opened, begin_log};
 use super::{contents, data_dir};
@@ -38,18 +38,10 @@ use crate::probe::{Fact, fact};
 
 /// Why [`Driver::run`] has returned.
 pub(super) enum Outcome {
-    Serve(Box<Admitted>),
+    Serve(ClusterView, Box<Opened>),
     Halt(Wait),
     /// The process must end, through [`Driver::finish`].
     End,
-}
-
-/// A member that may take part in Raft.
-pub(super) struct Admitted {
-    pub(super) identity: Identity,
-    pub(super) founders: Vec<MemberRecord>,
-    pub(super) members: Vec<MemberRecord>,
-    pub(super) opened: Opened,
 }
 
 /// The parts of the process that exist before the member starts.
@@ -136,14 +128,9 @@ impl Driver {
         while !matches!(self.effects.back(), Some(Effect::Exit(_))) {
             match self.effects.pop_front().expect("a step ends with an effect that yields an event")
             {
-                Effect::Serve { identity, founders, members } => {
+                Effect::Serve(view) => {
                     let opened = self.opened.take().expect("the member has booted");
-                    return Ok(Outcome::Serve(Box::new(Admitted {
-                        identity,
-                        founders,
-                        members,
-                        opened,
-                    })));
+                    return Ok(Outcome::Serve(view, Box::new(opened)));
                 }
                 Effect::Halt(reason) => {
                     self.close().await;
@@ -198,33 +185,31 @@ impl Driver {
     }
 
     async fn perform(&mut self, effect: Effect) -> Result<Option<Event>, Fatal> {
-        let platform = self.host.platform.clone();
-        let disk = &platform.disk;
         if effect.replaces_files() {
             self.close().await;
         }
-        match effect {
-            Effect::List => {
-                return Ok(Some(Event::Listed(
-                    data_dir::list(&platform, self.host.config.limits.store).await?,
-                )));
-            }
-            Effect::Open(identity, reading) => return self.open(identity, reading).await.map(Some),
+        let Host { config, platform, .. } = &self.host;
+        Ok(Some(match effect {
+            Effect::List => Event::Listed(data_dir::list(platform, config.limits.store).await?),
+            Effect::Open(identity, reading) => self.open(identity, reading).await?,
             Effect::Survey { identity, contacts, window, rejoin } => {
                 self.set_identity(identity);
-                return Ok(Some(self.survey(contacts, window, rejoin).await));
+                self.survey(contacts, window, rejoin).await
             }
-            Effect::Listen => return Ok(Some(self.listen().await)),
+            Effect::Listen => self.listen().await,
             Effect::Check { peers, start, scrubs } => {
-                return Ok(Some(Event::Checked(self.check(&peers, start, scrubs).await?)));
+                Event::Checked(self.check(&peers, start, scrubs).await?)
             }
-            Effect::Fetch(from, boot) => {
-                return Ok(Some(Event::Fetched(self.fetch(&from, boot).await?)));
-            }
-            Effect::Boot { how, identity, founders, members } => {
-                self.set_identity(identity);
-                return Ok(Some(Event::Booted(self.boot(how, &founders, &members).await?)));
-            }
+            Effect::Fetch(from, boot) => Event::Fetched(self.fetch(&from, boot).await?),
+            Effect::Boot(how, view) => Event::Booted(self.boot(how, &view).await?),
+            effect => return self.apply(effect).await.map(|()| None),
+        }))
+    }
+
+    /// Carries out an effect that yields no event.
+    async fn apply(&mut self, effect: Effect) -> Result<(), Fatal> {
+        let Platform { disk, clock, .. } = &self.host.platform;
+        match effect {
             Effect::Save(record) => data_dir::save(disk, &record).await?,
             Effect::SaveMembers(file) => {
                 file.write(&**disk).await.map_err(Fatal::io("write the members file"))?;
@@ -240,14 +225,11 @@ impl Driver {
             Effect::BeginLog(boot, start) => self.begin_log(boot, start).await?,
             Effect::Erase => data_dir::erase(disk).await?,
             Effect::Show(identity, report) => {
-                self.host.port.show(
-                    identity,
-                    report,
-                    known_peers_file::read(&**disk, identity).await,
-                );
+                let met = known_peers_file::read(&**disk, identity).await;
+                self.host.port.show(identity, report, met);
             }
             Effect::Wait(reason) => self.explain(&reason),
-            Effect::Sleep(delay) => platform.clock.sleep(delay).await,
+            Effect::Sleep(delay) => clock.sleep(delay).await,
             Effect::Repaired(method) => {
                 if method == RepairMethod::StateFromLog {
                     probe!("state rebuilt from the log");
@@ -255,11 +237,9 @@ impl Driver {
                 }
                 self.host.metrics.repairs.found(method, self.began);
             }
-            Effect::Serve { .. } | Effect::Halt(_) | Effect::Exit(_) => {
-                unreachable!("the caller handles these")
-            }
+            _ => unreachable!("the callers handle the other effects"),
         }
-        Ok(None)
+        Ok(())
     }
 
     fn set_identity(&mut self, identity: Identity) {
@@ -302,21 +282,16 @@ impl Driver {
         }
     }
 
-    async fn boot(
-        &mut self,
-        how: Boot,
-        founders: &[MemberRecord],
-        members: &[MemberRecord],
-    ) -> Result<BootId, Fatal> {
-        let member_id = self.identity.member_id;
+    async fn boot(&mut self, how: Boot, view: &ClusterView) -> Result<BootId, Fatal> {
+        let ClusterView { identity, founders, members } = view;
+        self.set_identity(*identity);
         let cluster = self.opened.as_ref().map(|it| it.store.cluster()).unwrap_or_default();
-        self.host
-            .config
-            .check_kind(member_id, &membership::voters(&cluster, member_id, members))?;
+        let voters = membership::voters(&cluster, identity.member_id, members);
+        self.host.config.check_kind(identity.member_id, &voters)?;
         if how == Boot::First {
             self.close().await;
-            self.opened =
-                Some(Opened::create(&self.host.config, &self.host.platform, self.identity).await?);
+            let Host { config, platform, .. } = &self.host;
+            self.opened = Some(Opened::create(config, platform, *identity).await?);
             if founders.is_empty() {
                 fact(Fact::BeginsNewLog);
             }
@@ -325,16 +300,13 @@ impl Driver {
         opened.boot(how, founders, &self.host.platform).await
     }
 
-    async fn begin_log(
-        &self,
-        boot: BootId,
-        Position { term, index }: Position,
-    ) -> Result<(), Fatal> {
+    async fn begin_log(&self, boot: BootId, start: Position) -> Result<(), Fatal> {
         let Host { config, platform, .. } = &self.host;
         fact(Fact::BeginsNewLog);
         data_dir::remove_log(&platform.disk).await?;
         // In this term the old incarnation may have voted for any candidate.
-        let hard_state = HardState { term, vote: self.identity.member_id, commit: index };
+        let (vote, index) = (self.identity.member_id, start.index);
+        let hard_state = HardState { term: start.term, vote, commit: index };
         begin_log(config, platform, self.identity, boot, hard_state).await?;
         probe!("member rejoined with a new incarnation");
         tracing::warn!(life = %boot, index, "rejoined the cluster with a new incarnation");

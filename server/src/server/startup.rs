@@ -25,7 +25,7 @@ use mettle_core::node::Loss;
 use mettle_core::node::membership::members_file::MembersFile;
 use mettle_core::node::wait_reasons::Wait;
 
-pub(super) use self::effect::{Boot, Contact, Effect, Exit, Reading};
+pub(super) use self::effect::{Boot, ClusterView, Contact, Effect, Exit, Reading};
 pub(super) use self::event::{
     Contents, Data, Event, Failure, Files, Flags, Part, Reply, Round, Snapshot,
 };
@@ -106,7 +106,7 @@ impl Startup {
         } else if self.flags.declared.is_some() {
             self.survey();
         } else {
-            self.emit([Effect::Exit(Exit::BadFlags)]);
+            self.exit(Exit::BadFlags);
         }
     }
 
@@ -202,10 +202,8 @@ impl Startup {
         if self.listed_in_file().is_none() {
             self.save_members();
         }
-        let (identity, founders) = (self.record.identity, self.record.founders.clone());
-        self.emit([Effect::Serve { identity, founders, members: self.members.clone() }]);
         self.peers.reset();
-        self.emit([Effect::Listen]);
+        self.emit([Effect::Serve(self.view()), Effect::Listen]);
     }
 
     fn on_caught_up(&mut self) {
@@ -217,17 +215,16 @@ impl Startup {
     /// Records what the next process must repair. A starting member records nothing: the next one finds the same.
     fn on_failed(&mut self, failure: Failure, data: Option<Data>) {
         if self.running.is_none() {
-            let exit = if failure == Failure::Other { Exit::Fail } else { Exit::Restart };
-            return self.emit([Effect::Exit(exit)]);
+            return self.exit(if failure == Failure::Other { Exit::Fail } else { Exit::Restart });
         }
         if let Some(data) = data {
             self.update(data);
         }
         let phase = self.record.phase;
         self.record.phase = match failure {
-            Failure::Other => return self.emit([Effect::Exit(Exit::Fail)]),
+            Failure::Other => return self.exit(Exit::Fail),
             Failure::WalUnreadable | Failure::WalDamaged if !self.others_have_quorum() => {
-                return self.emit([Effect::Exit(Exit::BeyondHelp)]);
+                return self.exit(Exit::BeyondHelp);
             }
             Failure::Removed => Phase::Removed,
             Failure::OldCopy(by) if self.is_alone() => Phase::Conflict(self.peer(by)),
@@ -242,8 +239,7 @@ impl Startup {
             }
         };
         self.save();
-        let exit = if failure == Failure::Removed { Exit::Fail } else { Exit::Restart };
-        self.emit([Effect::Exit(exit)]);
+        self.exit(if failure == Failure::Removed { Exit::Fail } else { Exit::Restart });
     }
 
     fn update(&mut self, data: Data) {
@@ -307,9 +303,8 @@ impl Startup {
     }
 
     fn save_members(&mut self) {
-        let Record { identity, founders, .. } = self.record.clone();
-        let file =
-            MembersFile { founders, members: self.members.clone(), identity: Some(identity) };
+        let ClusterView { identity, founders, members } = self.view();
+        let file = MembersFile { founders, members, identity: Some(identity) };
         // A new member replays lists from before its addition, in which another member may have its peer URL.
         if self.is_listed(self.id()) && self.files.members.as_ref() != Some(&file) {
             self.files.members = Some(file.clone());
@@ -329,9 +324,13 @@ impl Startup {
         self.members.clone_from(&self.record.founders);
     }
 
-    fn boot(&mut self, how: Boot) {
+    fn view(&self) -> ClusterView {
         let Record { identity, founders, .. } = self.record.clone();
-        self.emit([Effect::Boot { how, identity, founders, members: self.members.clone() }]);
+        ClusterView { identity, founders, members: self.members.clone() }
+    }
+
+    fn boot(&mut self, how: Boot) {
+        self.emit([Effect::Boot(how, self.view())]);
     }
 
     fn wait(&mut self, reason: Wait) {

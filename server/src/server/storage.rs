@@ -125,16 +125,9 @@ impl Opened {
             Entry { index: index + 1, term, payload: Payload::Membership { membership, command } }
         }));
         // A member on an old copy may have received its own later proposals, so raise the boot count to match.
-        let ids = self
-            .stored
-            .entries
-            .iter()
-            .filter_map(command_of)
-            .filter_map(|command| Command::id(command));
-        let boots = ids
-            .chain(self.store.latest_proposals())
-            .filter(|id| id.member == own)
-            .map(|id| id.boot);
+        let commands = self.stored.entries.iter().filter_map(command_of);
+        let ids = commands.filter_map(|it| Command::id(it)).chain(self.store.latest_proposals());
+        let boots = ids.filter(|id| id.member == own).map(|id| id.boot);
         self.boot.boot = boots.fold(self.boot.boot, u64::max);
         let commit = index - 1 + entries.len() as u64;
         self.append(HardState { term, vote: own, commit }, entries).await
@@ -160,9 +153,7 @@ impl Opened {
     async fn append(&mut self, hard_state: HardState, entries: Vec<Entry>) -> Result<(), Fatal> {
         self.stored.hard_state = hard_state;
         self.stored.entries.extend(entries.iter().cloned());
-        let (token, hard_state) = (AppendToken(0), Some(hard_state));
-        self.wal.append(&AppendBatch { token, hard_state, entries, snapshot: None }).await?;
-        Ok(self.wal.sync().await?)
+        write(&mut self.wal, Some(hard_state), entries, None).await
     }
 
     fn history(&self) -> History {
@@ -267,13 +258,18 @@ pub(super) async fn begin_log(
     let (mut wal, _) = open_log(config, platform, identity).await?;
     wal.begin_life(life).await?;
     let (index, term) = (hard_state.commit, hard_state.term);
-    wal.append(&AppendBatch {
-        token: AppendToken(0),
-        hard_state: Some(hard_state),
-        entries: vec![],
-        snapshot: Some(SnapshotMark { index, term, ..SnapshotMark::default() }),
-    })
-    .await?;
+    let snapshot = SnapshotMark { index, term, ..SnapshotMark::default() };
+    write(&mut wal, Some(hard_state), Vec::new(), Some(snapshot)).await
+}
+
+/// Appends a batch that the Raft core did not ask for, and fsyncs it.
+async fn write(
+    wal: &mut Wal,
+    hard_state: Option<HardState>,
+    entries: Vec<Entry>,
+    snapshot: Option<SnapshotMark>,
+) -> Result<(), Fatal> {
+    wal.append(&AppendBatch { token: AppendToken(0), hard_state, entries, snapshot }).await?;
     Ok(wal.sync().await?)
 }
 
@@ -304,6 +300,10 @@ fn check_life(store: &Store, own: Identity, log: BootId) -> Result<(), Fatal> {
 
 /// Checks a WAL against a store, and returns the initial state for the Raft core.
 ///
+/// The WAL covers the store's applied index, unless the process died between installing a snapshot and recording it in
+/// the WAL. In that case the snapshot is recorded now. Any other WAL that ends before the applied index has lost
+/// acknowledged entries and possibly votes.
+///
 /// # Errors
 /// When one of them is older than the other allows.
 #[cfg_attr(not(madsim), expect(unreachable_pub, reason = "only the simulated build exports it"))]
@@ -313,23 +313,9 @@ pub async fn reconcile(
     wal: &mut Wal,
 ) -> Result<Stored, Fatal> {
     check_life(store, store.identity(), recovered.life)?;
-    stored(recovered, store.cluster().membership.clone(), store, wal).await
-}
-
-/// Reconciles the WAL with the store, and returns the initial state for the Raft core.
-///
-/// The WAL covers the store's applied index, unless the process died between installing a snapshot and recording it in
-/// the WAL. In that case the snapshot is recorded now. Any other WAL that ends before the applied index has lost
-/// acknowledged entries and possibly votes, which is an error.
-async fn stored(
-    recovered: Recovered,
-    membership: Membership,
-    store: &Store,
-    wal: &mut Wal,
-) -> Result<Stored, Fatal> {
     let applied = store.applied();
     let Recovered { hard_state, mut snapshot, entries, .. } = recovered;
-    snapshot.membership = membership;
+    snapshot.membership = store.cluster().membership.clone();
     let start = snapshot.index;
     let last = entries.last().map_or(start, |entry| entry.index);
     let stored = Stored { hard_state, snapshot, entries, applied: 0 };
@@ -343,10 +329,7 @@ async fn stored(
             return Err(Fatal::LogBehindState { applied: applied.index, last });
         }
         crate::probe!("log restarts after the installed snapshot");
-        let snapshot = Some(stored.snapshot.clone());
-        let token = AppendToken(0);
-        wal.append(&AppendBatch { token, hard_state: None, entries: vec![], snapshot }).await?;
-        wal.sync().await?;
+        write(wal, None, Vec::new(), Some(stored.snapshot.clone())).await?;
     }
     Ok(stored)
 }

@@ -37,12 +37,7 @@ pub(in crate::server) enum Effect {
     /// Yields `Fetched`.
     Fetch(Contact, BootId),
     /// Yields `Booted`, once the WAL has the new boot.
-    Boot {
-        how: Boot,
-        identity: Identity,
-        founders: Vec<MemberRecord>,
-        members: Vec<MemberRecord>,
-    },
+    Boot(Boot, ClusterView),
 
     /// Removes the markers that the record lacks, writes it, and creates the others.
     Save(Record),
@@ -67,14 +62,18 @@ pub(in crate::server) enum Effect {
     Sleep(Duration),
     Repaired(RepairMethod),
     /// Takes part in Raft. The remaining effects run beside it.
-    Serve {
-        identity: Identity,
-        founders: Vec<MemberRecord>,
-        members: Vec<MemberRecord>,
-    },
+    Serve(ClusterView),
     /// Waits until an operator stops the process.
     Halt(Wait),
     Exit(Exit),
+}
+
+/// The ids and the members with which a member takes part in Raft.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(in crate::server) struct ClusterView {
+    pub identity: Identity,
+    pub founders: Vec<MemberRecord>,
+    pub members: Vec<MemberRecord>,
 }
 
 /// How to open the WAL and the store.

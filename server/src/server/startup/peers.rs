@@ -186,7 +186,7 @@ impl Startup {
         self.emit([Effect::Survey { identity, contacts, window, rejoin }]);
     }
 
-    /// Tells the peers why this member does not take part in Raft.
+    /// Shows the peers why this member does not take part in Raft.
     pub(super) fn show(&mut self) {
         let condition = match self.record.phase {
             _ if self.running.is_some() || !self.record.has_ids() => return,

@@ -205,7 +205,7 @@ impl World {
 }
 
 impl Run {
-    /// Answers a `Survey` or a `Listen`. Returns `None` if a listener hears nothing.
+    /// Answers a `Survey` or a `Listen`. Returns `None` if no member dials a listener.
     pub(super) fn survey(
         &mut self,
         m: usize,

@@ -18,7 +18,7 @@ use super::properties::Promise;
 use super::rules::Rule;
 use super::{Run, say};
 use crate::server::startup::{
-    Boot, Contact, Effect, Event, Failure, Flags, Reading, Record, Snapshot, Startup,
+    Boot, ClusterView, Contact, Effect, Event, Failure, Flags, Reading, Record, Snapshot, Startup,
 };
 
 /// Longer than every timer of startup.
@@ -107,7 +107,7 @@ pub(super) struct Raft {
     pub has_leader: bool,
     /// After resuming from an old copy: the term and index below which it votes for no log.
     pub floor: Option<(u64, u64)>,
-    /// Each peer's latest life, and the term and index that it has acknowledged.
+    /// Each peer's latest boot, and the term and index that it has acknowledged.
     pub heard: BTreeMap<NodeId, (Life, (u64, u64))>,
     pub awaited: Vec<NodeId>,
 }
@@ -252,7 +252,7 @@ impl Run {
                 })
             }
             Effect::Fetch(from, _) => self.fetch(m, from, turn),
-            Effect::Boot { how, identity, .. } => {
+            Effect::Boot(how, ClusterView { identity, .. }) => {
                 turn.ids = ids(*identity);
                 let boot = self.boot(m, how, turn);
                 self.step(m, ("boot", boot), || Event::Booted(boot))
@@ -326,7 +326,7 @@ impl Run {
             Effect::Show(..) => self.process(m).shown = Some(effect.clone()),
             Effect::Wait(_) => self.explain(m, effect),
             Effect::Sleep(_) | Effect::Repaired(_) => {}
-            Effect::Serve { identity, founders, members: listed } => {
+            Effect::Serve(ClusterView { identity, founders, members: listed }) => {
                 let life = (self.world.machines[m].wal().boot, self.world.ghost.copies_used);
                 let (ids, founders, members) = (ids(*identity), members(founders), members(listed));
                 let raft =

@@ -94,7 +94,7 @@ impl Run {
 type Surroundings = (Shape, &'static str, &'static [(usize, Incident)]);
 
 const PEERS: [Surroundings; 7] = [
-    (Shape::Sole, "Nobody dials it", &[]),
+    (Shape::Sole, "No member dials it", &[]),
     (Shape::Unwritten, "Another cluster dials it", &[(0, Incident::StrayAdd)]),
     (Shape::WithLearner, "The learner runs", &[]),
     (Shape::Grown, "The others serve", &[]),
