@@ -1,6 +1,7 @@
 //! Tests the plans and scenarios of each release as that release stored them. The checkout's copies cannot show a
 //! break, because they are converted together with the code.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -16,7 +17,7 @@ pub(crate) fn check(root: &Path) -> bool {
     let Some(listing) = output(root, &["sim", "list", "--probes"]) else { return false };
     let listing = String::from_utf8_lossy(&listing);
     let probes: Vec<&str> = listing.lines().map(str::trim).map(probes::id).collect();
-    let mut failures = 0;
+    let (mut failures, mut passed) = (0, BTreeSet::new());
     for commit in RELEASES.iter().chain([&WITHOUT_AUTH]) {
         let directory = target(root).join("released-plans").join(commit);
         let scenarios = directory.join("scenarios");
@@ -27,10 +28,12 @@ pub(crate) fn check(root: &Path) -> bool {
             let mut command = Command::new(target(root).join("sim/mettle-sim"));
             succeeds(command.current_dir(&directory).args(words).arg(file).stdout(Stdio::null()))
         };
-        let works = |file: &Path| match file.extension().and_then(|it| it.to_str()) {
+        let mut works = |file: &Path| match file.extension().and_then(|it| it.to_str()) {
             Some("toml") => simulator(&["plan", "--seed", "1"], file),
             Some("json") if file.starts_with(scenarios.join("regressions")) => {
-                simulator(&["run"], file)
+                // Most plans are the same in every release, and a run is deterministic.
+                let bytes = std::fs::read(file).unwrap_or_default();
+                passed.contains(&bytes) || simulator(&["run"], file) && passed.insert(bytes)
             }
             Some("json") => loads(file, &probes),
             _ => true,
