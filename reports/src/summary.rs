@@ -55,6 +55,8 @@ pub struct Line<'a> {
     build: Option<&'a Build>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     notes: &'a [Finding],
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    excuses: BTreeMap<&'a str, u64>,
 }
 
 impl RunSummary {
@@ -81,6 +83,7 @@ impl RunSummary {
             system: verdict.system.as_deref(),
             build: verdict.build.as_ref(),
             notes: &verdict.notes,
+            excuses: verdict.excuses(),
         }
     }
 }

@@ -100,6 +100,7 @@ pub fn page_with_server(
     }
     let Some((first, further)) = verdict.findings.split_first() else {
         page.figures(summary);
+        page.excused(verdict);
         page.not_checked(verdict, usize::MAX);
         page.further("note", verdict.other_notes(), FURTHER_MAX);
         page.report(summary);
@@ -317,6 +318,13 @@ impl Page<'_> {
         }
         if let more @ 1.. = verdict.not_checked().skip(most).count() {
             self.unwrapped("", &format!(" and {more} more in the report"));
+        }
+    }
+
+    /// Writes how often each excuse was used.
+    fn excused(&mut self, verdict: &Verdict) {
+        if let Some(excuses) = mettle_excuses::listed(verdict.excuses()) {
+            self.row("excused", &excuses);
         }
     }
 

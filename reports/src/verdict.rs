@@ -98,7 +98,7 @@ pub struct Verdict {
     #[serde(default)]
     pub examined: BTreeMap<String, u64>,
     /// Coverage counters: kinds of operations, rejections, rare watch responses, and the effects of faults on the
-    /// network and the disks.
+    /// network and the disks. `excuse NAME` counts the uses of an excuse.
     #[serde(default)]
     pub seen: BTreeMap<String, u64>,
     /// How often a member became leader.
@@ -193,6 +193,11 @@ impl Verdict {
     /// Returns the notes other than those of [`Verdict::not_checked`].
     pub(crate) fn other_notes(&self) -> impl Iterator<Item = &Finding> {
         self.notes.iter().filter(|note| note.checker != NOT_CHECKED)
+    }
+
+    /// Returns how often each excuse was used.
+    pub(crate) fn excuses(&self) -> BTreeMap<&str, u64> {
+        mettle_excuses::counted(&self.seen).collect()
     }
 
     /// Returns the features that the run used, such as `auth`.

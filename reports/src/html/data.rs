@@ -31,6 +31,8 @@ struct Run<'a> {
     /// The id of each failed check, by its long name.
     ids: BTreeMap<&'a str, &'a str>,
     not_checked: Vec<&'a str>,
+    /// How often each excuse was used, as one line.
+    excused: Option<String>,
     notes: Vec<String>,
     /// Whether records without a member went through the proxy.
     proxy: bool,
@@ -74,6 +76,7 @@ pub(super) fn collect<'a>(
         courses: courses(verdict, timeline, history),
         ids: verdict.findings.iter().map(|it| (&*it.checker, id(&it.checker))).collect(),
         not_checked: verdict.not_checked().collect(),
+        excused: mettle_excuses::listed(verdict.excuses()),
         notes: verdict
             .other_notes()
             .map(|it| format!("{}: {}", id(&it.checker), it.reason))

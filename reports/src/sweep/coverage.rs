@@ -28,6 +28,8 @@ pub struct Coverage {
     /// Client operations of any outcome.
     pub(super) operations: u64,
     pub(super) checks: BTreeMap<String, CheckTotals>,
+    /// How often each excuse was used.
+    pub(super) excuses: BTreeMap<String, u64>,
     /// Cases by feature, then by fault family or second feature, then by check family.
     matrix: BTreeMap<String, BTreeMap<String, BTreeMap<String, u64>>>,
 }
@@ -51,6 +53,7 @@ impl Coverage {
         self.runs_not_fully_checked +=
             u64::from(verdict.not_checked().any(|it| !it.starts_with(HISTORY_SKIPS)));
         self.operations += ok + fail + unknown;
+        verdict.excuses().into_iter().for_each(|(name, uses)| self.add_excuse(name, uses));
         let mut columns = BTreeMap::from([(RUNS, 1)]);
         for (name, &cases) in &verdict.examined {
             let (id, runs) = (IDS.get(name).copied().unwrap_or(name), u64::from(cases > 0));
@@ -82,6 +85,7 @@ impl Coverage {
         self.runs_with_several_members += other.runs_with_several_members;
         self.runs_not_fully_checked += other.runs_not_fully_checked;
         self.operations += other.operations;
+        other.excuses.iter().for_each(|(name, uses)| self.add_excuse(name, *uses));
         for (id, totals) in &other.checks {
             self.add_check(id, *totals);
         }
@@ -94,6 +98,10 @@ impl Coverage {
                 );
             }
         }
+    }
+
+    fn add_excuse(&mut self, name: &str, uses: u64) {
+        *self.excuses.entry(name.to_owned()).or_default() += uses;
     }
 
     fn add_check(&mut self, id: &str, more: CheckTotals) {
@@ -153,7 +161,7 @@ impl Coverage {
         gaps.into_iter().map(describe).collect()
     }
 
-    /// Returns lines for the terminal: how many runs were not fully checked, and the first gaps.
+    /// Returns lines for the terminal: how many runs were not fully checked, the excuses, and the first gaps.
     pub fn lines(&self) -> Vec<String> {
         let (mut lines, gaps) = (Vec::new(), self.gaps());
         if self.runs_not_fully_checked > 0 {
@@ -162,6 +170,7 @@ impl Coverage {
                 count(self.runs_not_fully_checked as usize, "run")
             ));
         }
+        lines.extend(mettle_excuses::listed(&self.excuses).map(|it| format!("excused: {it}")));
         if !gaps.is_empty() {
             let first = gaps[..gaps.len().min(GAPS_SHOWN)].join("; ");
             let more = if gaps.len() > GAPS_SHOWN { "; more on the page" } else { "" };

@@ -178,14 +178,17 @@ fn checks(coverage: &Coverage) -> String {
          <th>of runs with several members</th><th>cases</th></tr>{}</table></div>",
         joined(rows)
     );
+    let used = |(name, uses): (_, &u64)| format!("{name}: {}", count(*uses as usize, "use"));
+    let excuses: Vec<String> = coverage.excuses.iter().map(used).collect();
     format!(
         "<section><h2>Checks</h2><p>{} and {} in {}, {} of them with several members. \
-         {} had a part that was not checked.</p>{}</section>\n",
+         {} had a part that was not checked.</p>{}{}</section>\n",
         count(coverage.checks.values().map(|it| it.cases as usize).sum(), "case"),
         count(coverage.operations as usize, "operation"),
         count(coverage.runs as usize, "run"),
         coverage.runs_with_several_members,
         count(coverage.runs_not_fully_checked as usize, "run"),
         details(&count(coverage.checks.len(), "check"), &table),
+        list("Excuses", &excuses),
     )
 }

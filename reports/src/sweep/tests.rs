@@ -89,3 +89,17 @@ fn text_stays_text() {
     assert!(!page.contains("<x>") && !page.contains("http"));
     assert!(page.contains("href=\"javascript%3A%3Cx%3E%23/index.html\""));
 }
+
+#[test]
+fn excuses_are_counted_in_a_run_and_summed_in_a_sweep() {
+    let mut run = fixture::passed();
+    run.verdict.seen.insert("excuse full_disk".to_owned(), 2);
+    let screen = crate::text::Screen { palette: crate::text::Palette::plain(), width: 80 };
+    assert!(crate::text::page(&run, None, &screen).contains("full_disk ×2"));
+    assert_eq!(serde_json::to_value(run.line()).unwrap()["excuses"]["full_disk"], 2);
+    let mut coverage = Coverage::default();
+    coverage.add(&run.verdict);
+    coverage.merge(&coverage.clone());
+    assert!(coverage.lines().contains(&"excused: full_disk ×4".to_owned()));
+    assert!(super::page::sections(&[], &coverage).contains("full_disk: 4 uses"));
+}

@@ -135,6 +135,7 @@ fn counters(Ended { state, totals, .. }: &Ended) -> BTreeMap<String, u64> {
     let mut counters = state.counters.clone();
     counters.extend(named.map(|(name, count)| (name.to_owned(), count)));
     counters.extend(state.waived.iter().map(|(check, count)| (format!("{WAIVED}{check}"), *count)));
+    counters.extend(state.excuses.counters());
     counters.extend(sites.counts.iter().map(|(site, count)| (site.to_string(), *count)));
     counters.extend(state.published.roles.keys().map(|key| (format!("{PUBLISHED}{key}"), 1)));
     counters.extend(state.hung.iter().map(|host| (format!("hung {host}"), 1)));

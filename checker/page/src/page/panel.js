@@ -38,6 +38,7 @@ function copied(button, text) {
 function fillNotes() {
   const line = (name) => (words) => make("p", {}, make("b", { textContent: name }), words);
   el("notes").append(...run.not_checked.map(line("not checked")));
+  if (run.excused) el("notes").append(line("excused")(run.excused));
   const open = run.notes.some((note) => note.startsWith("profile: "));
   if (run.notes.length) el("notes").append(make("details", { open }, make("summary", { textContent: `Notes: ${run.notes.length}` }), ...run.notes.map(line("note"))));
   el("notes").hidden = !el("notes").children.length;

@@ -104,6 +104,7 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
     let note = |reason| finding(Status::Unknown, NOT_CHECKED, reason);
     verdict.notes.extend(model.unchecked().into_iter().chain(skipped).map(note));
     verdict.seen.extend(model.seen());
+    verdict.seen.extend(model.excuses().counters());
     let features = [
         ("auth", run.context.is_some_and(|it| !it.access.is_empty())),
         ("proxy", spec.traffic.calls.proxy_permille > 0),

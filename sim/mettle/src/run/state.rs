@@ -55,6 +55,7 @@ pub(crate) struct State {
     pub(crate) hung: Vec<Host>,
     /// For each check, the number of violations that were allowed.
     pub(crate) waived: BTreeMap<String, u64>,
+    pub(crate) excuses: mettle_excuses::Uses,
     /// What else the run did not check, and why.
     pub(crate) not_checked: BTreeSet<&'static str>,
     pub(super) impairments: Impairments,

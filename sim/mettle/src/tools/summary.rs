@@ -61,6 +61,8 @@ pub struct Summary {
     planned_faults: u64,
     /// How often each planned kind of fault has fired.
     fired: BTreeMap<String, u64>,
+    /// How often each excuse was used.
+    excuses: BTreeMap<String, u64>,
     unreached: BTreeSet<Site>,
     published: BTreeSet<String>,
     ignored_keys: Vec<String>,
@@ -109,6 +111,9 @@ impl Summary {
         );
         let waived = verdict.seen.iter().filter(|(name, _)| name.starts_with(WAIVED));
         self.waived += waived.map(|(_, count)| count).sum::<u64>();
+        for (name, uses) in mettle_excuses::counted(&verdict.seen) {
+            *self.excuses.entry(name.to_owned()).or_default() += uses;
+        }
         for note in &verdict.notes {
             *self.notes.entry((note.checker == NOT_CHECKED, note.reason.clone())).or_default() += 1;
         }
@@ -201,6 +206,9 @@ impl fmt::Display for Summary {
             if let more @ 1.. = self.unreached.len() - shown {
                 write!(f, " and {more} more")?;
             }
+        }
+        if let Some(excuses) = mettle_excuses::listed(&self.excuses) {
+            write!(f, "; excused: {excuses}")?;
         }
         self.notes.iter().try_for_each(|((is_unchecked, note), runs)| {
             if *is_unchecked {

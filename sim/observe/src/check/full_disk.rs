@@ -1,5 +1,6 @@
 //! Checks that a member takes its disk for full only if it was. No client may be writing when it is mistaken.
 
+use mettle_excuses::table;
 use mettle_scenarios::checks;
 
 use crate::check::{Check, Context, Event, register};
@@ -17,7 +18,12 @@ impl Check for FullDisk {
             return None;
         };
         at.cases.add(checks::FULL_DISK, true);
-        let was_full = at.model.is_impaired(at.member, &[Impairment::NoSpace], 0);
+        let was_full = at.model.excuses_rule(
+            &table::FULL_DISK,
+            &[Impairment::NoSpace],
+            (at.member, at.now_ns..=at.now_ns),
+            checks::FULL_DISK,
+        );
         report_if(!was_full, checks::FULL_DISK, || {
             format!("{} took its disk for full, although it never was", at.member)
         })
@@ -27,13 +33,15 @@ impl Check for FullDisk {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::{Fixture, M1};
+    use crate::fixture::{Fixture, M1, M2};
 
     #[test]
     fn only_a_disk_that_was_full_has_space_again() {
         let (mut run, events) = (Fixture::of::<FullDisk>(), [Event::Probe("disk has space again")]);
+        run.rules.model.impair(M2, Impairment::NoSpace, 0);
         assert_eq!(run.check(events), [checks::FULL_DISK]);
         run.rules.model.impair(M1, Impairment::NoSpace, 0);
         assert!(run.check(events).is_empty());
+        assert_eq!(run.rules.model.excuses().of(&table::FULL_DISK), 1);
     }
 }

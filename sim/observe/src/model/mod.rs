@@ -3,6 +3,7 @@
 //! Actions write it, and checks and workloads read it. It describes what has happened, never what the plan intends.
 
 mod epochs;
+mod excuses;
 mod flags;
 mod impairments;
 mod machines;
@@ -14,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mettle_checker::access::AccessHistory;
 use mettle_checker::context::Epoch;
+use mettle_excuses::Uses;
 use mettle_plans::impairment::Impairments;
 use mettle_reports::timeline::{Annotation, Topic};
 use mettle_scenarios::fault::{Fault, Maintenance};
@@ -22,6 +24,7 @@ use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 use tokio::sync::Notify;
 
+pub use excuses::id_of;
 pub use flags::Flags;
 pub use machines::{Listed, Machine, Role};
 pub use mettle_plans::impairment::Impairment;
@@ -50,6 +53,7 @@ struct State {
     marker_prefix: Option<&'static str>,
     annotations: Vec<Annotation>,
     unchecked: Vec<String>,
+    excuses: Uses,
     seen: BTreeMap<String, u64>,
     /// The operations that have begun.
     begun: BTreeSet<StepName>,
