@@ -119,6 +119,7 @@ fn start(spec: Arc<RunSpec>, options: Options, workload_recorder: WorkloadRecord
     let (net, disk) = (net_config(spec.plan()), disk_config(spec.plan()));
     let config = EnvironmentConfig { net, disk, event_ns: spec.disk.event_ns };
     let mut environment = Environment::new(Streams::forked(spec.seed, fork), config, trace);
+    environment.disk = environment.disk.clone().with_set_aside(target.set_aside_directory());
     target.prepare_machines(&mut environment);
     let observer = Observer::new(environment.clone(), &spec, target.observer_options(&spec));
     target.begin(&environment, &observer, &spec);

@@ -42,6 +42,9 @@ pub use tools::{
     StoredKey, Tools,
 };
 
+/// Where Mettle's server keeps the files that a repair has replaced.
+pub const SET_ASIDE: &str = "set-aside";
+
 /// A server that a run can test. The defaults suit one that is simulated, and promises only what etcd documents.
 pub trait Target: Send + Sync + 'static {
     /// Returns the server's name for reports. `model` has what the run has learned about it.
@@ -143,6 +146,11 @@ pub trait Target: Send + Sync + 'static {
         _until_ns: u64,
     ) -> BoxFuture<'static, bool> {
         Box::pin(async { false })
+    }
+
+    /// Returns the directory to which the server moves files that it never reads again. No fault damages them.
+    fn set_aside_directory(&self) -> Option<&'static str> {
+        None
     }
 
     /// Adapts the simulated machines, before anything else uses them.

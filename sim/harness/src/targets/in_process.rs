@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use mettle_cluster::target::{Boot, Capabilities, Process, Scope, Target, Tools};
+use mettle_cluster::target::{Boot, Capabilities, Process, SET_ASIDE, Scope, Target, Tools};
 use mettle_observe::model::Model;
 use mettle_platform::{BoxFuture, Platform};
 
@@ -64,6 +64,10 @@ impl Target for InProcess {
 
     fn member_id(&self, boot: &Boot) -> u64 {
         self.0.system.id(&MemberSpec::of(boot))
+    }
+
+    fn set_aside_directory(&self) -> Option<&'static str> {
+        self.0.is_mettle().then_some(SET_ASIDE)
     }
 
     fn log_reader(&self) -> Option<crate::system::LogReader> {

@@ -2,9 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The directory to which a member moves the files that it has replaced, and never reads again.
-pub(super) const SET_ASIDE: &str = "set-aside";
-
 /// Identifies a file independently of its name, like an inode number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FileId(pub u32);

@@ -9,7 +9,7 @@ use super::SECTOR;
 use super::contents::{FileContents, sectors};
 use super::data::Change;
 use super::fault::{FailedSync, Landing};
-use super::file::{FileClass, FileId, SET_ASIDE};
+use super::file::{FileClass, FileId};
 use super::operation::{Caller, Completion, IoMode, Operation};
 use super::space::Allocation;
 use super::volume::{Barrier, Flavor, Target, Volume, eio};
@@ -261,7 +261,8 @@ impl Volume {
 
     /// Returns whether a repair has set a file aside, so that damage to it cannot affect the member.
     pub(super) fn is_set_aside(&self, file: FileId) -> bool {
-        self.names.path(file).is_some_and(|path| path.split('/').any(|part| part == SET_ASIDE))
+        let Some(directory) = self.set_aside else { return false };
+        self.names.path(file).is_some_and(|path| path.split('/').any(|part| part == directory))
     }
 
     /// Returns all sectors of the files in `class`, except those that are set aside.

@@ -21,6 +21,7 @@ pub struct DiskHandle {
     is_for_linux: bool,
     profile: Profile,
     classify: fn(&str) -> FileClass,
+    set_aside: Option<&'static str>,
     volumes: Arc<Mutex<BTreeMap<Member, Arc<Mutex<Volume>>>>>,
 }
 
@@ -35,6 +36,7 @@ impl DiskHandle {
             is_for_linux: false,
             profile: Profile::Posix,
             classify: FileClass::of,
+            set_aside: None,
             volumes: Arc::default(),
         }
     }
@@ -52,6 +54,13 @@ impl DiskHandle {
         DiskHandle { profile, classify, ..self.for_linux() }
     }
 
+    /// Names the directory, if any, to which the system moves files that it never reads again. On the disks of a new
+    /// handle, no fault damages the files in it, and earlier damage to them counts as repaired.
+    #[must_use]
+    pub fn with_set_aside(self, directory: Option<&'static str>) -> DiskHandle {
+        DiskHandle { set_aside: directory, ..self }
+    }
+
     /// Returns the source of simulated time.
     #[cfg(madsim)]
     pub(super) fn now(&self) -> Now {
@@ -65,6 +74,7 @@ impl DiskHandle {
             let (config, trace) = (self.config, self.trace.clone());
             let mut volume = Volume::new(member, self.streams, config, trace);
             (volume.profile, volume.classify) = (self.profile, self.classify);
+            volume.set_aside = self.set_aside;
             Arc::new(Mutex::new(if self.is_for_linux { volume.for_linux() } else { volume }))
         });
         Arc::clone(volume)

@@ -76,6 +76,8 @@ pub struct Volume {
     pub(super) profile: Profile,
     /// Returns the class of a path.
     pub(super) classify: fn(&str) -> FileClass,
+    /// See [`DiskHandle::with_set_aside`](super::DiskHandle::with_set_aside).
+    pub(super) set_aside: Option<&'static str>,
     pub(super) mirrors: BTreeMap<FileId, Arc<dyn Mirror>>,
     /// The time for timestamps, in nanoseconds since the Unix epoch.
     pub(super) wall_ns: i128,
@@ -141,6 +143,7 @@ impl Volume {
             flavor: Flavor::Server,
             profile: Profile::Posix,
             classify: FileClass::of,
+            set_aside: None,
             mirrors: BTreeMap::new(),
             wall_ns: Times::default().created,
             last_loss: LossReport::default(),

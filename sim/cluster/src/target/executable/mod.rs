@@ -152,6 +152,10 @@ impl Target for Executable {
         self.programs.has_jwt()
     }
 
+    fn set_aside_directory(&self) -> Option<&'static str> {
+        self.programs.are_mettle().then_some(super::SET_ASIDE)
+    }
+
     fn start_proxy(&self, proxy: Proxy) -> BoxFuture<'static, ()> {
         let Proxy { spec, root_password, .. } = proxy;
         Box::pin(async move { processes::start_proxy(&spec, root_password) })

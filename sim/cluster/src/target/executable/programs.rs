@@ -77,6 +77,12 @@ impl Programs {
         name.unwrap_or_default().to_string_lossy().into_owned()
     }
 
+    /// Returns whether every program is Mettle's server, going by its file name. Its version is that of etcd's API.
+    pub(crate) fn are_mettle(&self) -> bool {
+        let mut names = self.server.iter().chain(&self.swap_server).filter_map(|it| it.file_name());
+        names.all(|it| it.to_string_lossy().starts_with("mettled"))
+    }
+
     /// Returns the programs, and the files that they are given.
     pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
         self.server.iter().chain(&self.swap_server).chain(&self.server_file)

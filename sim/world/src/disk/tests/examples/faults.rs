@@ -338,6 +338,9 @@ fn a_file_that_is_set_aside_is_neither_damaged_nor_a_target() {
         fixture.disk.create_dir(fixture.caller(), directory).result.unwrap();
     }
     fixture.disk.rename(fixture.caller(), "state", "set-aside/1/state").result.unwrap();
+    assert!(fixture.disk.is_damaged(FaultId(1)), "the system has not declared the directory");
+    assert_ne!(fixture.disk.sectors_of(FileClass::Any), []);
+    fixture.disk.set_aside = Some("set-aside");
     assert!(!fixture.disk.is_damaged(FaultId(1)));
     assert_eq!(fixture.disk.sectors_of(FileClass::Any), []);
 }
