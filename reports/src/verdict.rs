@@ -22,6 +22,9 @@ pub const NOT_CHECKED: &str = "not_checked";
 /// Begins the [`NOT_CHECKED`] note with the history checker's skip counts, which almost every run has.
 pub const HISTORY_SKIPS: &str = "in the history: ";
 
+/// The counter in [`Verdict::seen`] behind [`Verdict::checked_operations`].
+pub const CHECKED_OPERATIONS: &str = "checked operations";
+
 /// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -162,6 +165,13 @@ pub struct Operations {
     pub unknown: u64,
 }
 
+impl Operations {
+    /// Returns the number of operations with any outcome.
+    pub fn sent(self) -> u64 {
+        self.ok + self.fail + self.unknown
+    }
+}
+
 /// How often a fault was scheduled, fired and had an effect.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultCount {
@@ -188,6 +198,11 @@ impl Verdict {
     /// Returns a description of each part of the run that was not checked.
     pub fn not_checked(&self) -> impl Iterator<Item = &str> {
         self.notes.iter().filter(|note| note.checker == NOT_CHECKED).map(|note| &*note.reason)
+    }
+
+    /// Returns how many of the successful operations were checked for linearizability, if the report says.
+    pub fn checked_operations(&self) -> Option<u64> {
+        self.seen.get(CHECKED_OPERATIONS).copied()
     }
 
     /// Returns the notes other than those of [`Verdict::not_checked`].

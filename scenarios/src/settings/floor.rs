@@ -107,7 +107,7 @@ settings! {
     /// The minimum activity that a scenario asks of a run. What it omits is derived from the plan.
     #[derive(Clone, Debug, Default, PartialEq, Eq)]
     pub struct FloorRule {
-        /// Minimum number of successful operations; 200 if omitted.
+        /// Minimum number of successful operations that are checked; 200 if omitted.
         ok_operations: Option<u64> = perhaps(0..=1_000_000_000),
         /// Minimum number of faults that fire; if omitted, all that wait for no trigger.
         faults_fired: Option<u64> = perhaps(0..=1_000_000),

@@ -15,7 +15,7 @@ use mettle_checker::service::ServiceCheck;
 use mettle_checker::{CHECKERS, LINEARIZABILITY, Report, Verdict as Ruling};
 use mettle_observe::rules::ALWAYS_EXAMINED;
 use mettle_reports::summary::course;
-use mettle_reports::verdict::{FaultCount, Finding, Status, VERSION, Verdict};
+use mettle_reports::verdict::{CHECKED_OPERATIONS, FaultCount, Finding, Status, VERSION, Verdict};
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::{Plan, checks};
@@ -86,7 +86,8 @@ pub(super) fn verdict(
     let mut examined = examined(outcome, judged);
     examined.retain(|check, _| scope.counts(check));
     let directed = outcome.timeline.faults.iter().filter_map(|span| DirectedTest::with_id(span.id));
-    let first = findings.first();
+    let (first, checked) =
+        (findings.first(), (CHECKED_OPERATIONS.to_owned(), judgement.figures.ok));
     Ok(Verdict {
         version: VERSION,
         scenario: spec.plan().scenario.clone(),
@@ -103,7 +104,7 @@ pub(super) fn verdict(
         probes: outcome.probes.clone(),
         course: first.map_or_else(Vec::new, |first| course(first, &outcome.timeline, records)),
         examined,
-        seen: seen(records).into_iter().chain(consequences(outcome)).collect(),
+        seen: seen(records).into_iter().chain(consequences(outcome)).chain([checked]).collect(),
         leaders: outcome.timeline.leaders.len() as u64,
         trace_hash: format!("{:032x}", outcome.hash.global),
         plan_hash: plan_hash(spec.plan()),
@@ -226,7 +227,7 @@ fn floor(
     faults: &[FaultCount],
 ) -> Vec<String> {
     let mut counts = vec![
-        ("successful operations", outcome.operations.ok, spec.floor.ok_operations),
+        ("successful operations checked", judgement.figures.ok, spec.floor.ok_operations),
         ("faults fired", faults.iter().map(|fault| fault.fired).sum(), spec.floor.faults_fired),
         ("watch events delivered", judgement.figures.events, spec.floor.watch_events),
     ];

@@ -41,6 +41,8 @@ pub(super) struct Tally {
     stopped: Option<Stopped>,
     repeated: u64,
     ok_operations: u64,
+    checked_operations: u64,
+    sent_operations: u64,
     sim_seconds: f64,
     cpu_seconds: f64,
     peak_mb: f64,
@@ -140,6 +142,8 @@ impl Tally {
         *self.words.entry(verdict.verdict).or_default() += 1;
         self.coverage.add(verdict);
         self.ok_operations += verdict.operations.ok;
+        self.checked_operations += verdict.checked_operations().unwrap_or(0);
+        self.sent_operations += verdict.operations.sent();
         self.sim_seconds += verdict.sim_seconds;
         for fault in &verdict.faults {
             let FaultCount { name, armed, fired, effect, skipped } = fault;
@@ -239,6 +243,8 @@ impl Tally {
             runs_per_core_hour: per_cpu(self.runs as f64) * 3600.0,
             sim_seconds_per_cpu_second: per_cpu(self.sim_seconds),
             ok_operations: self.ok_operations,
+            checked_operations: self.checked_operations,
+            sent_operations: self.sent_operations,
             failures: self.buckets.failures().to_vec(),
             buckets: self.buckets.groups(),
             peak_mb: self.peak_mb,

@@ -28,7 +28,7 @@ fn good() -> (Outcome, Report) {
         timeline: Timeline { end_ns: 1_500_000_000, ..Timeline::default() },
         ..Outcome::default()
     };
-    let figures = Figures { events: 10, ..Figures::default() };
+    let figures = Figures { ok: 300, events: 10, ..Figures::default() };
     (outcome, Report { verdict: Ruling::Legal, checks: Vec::new(), figures, placed: Vec::new() })
 }
 
@@ -77,7 +77,7 @@ fn a_good_run_passes_with_a_complete_verdict() {
 #[test]
 fn what_is_broken_comes_first_and_too_little_last() {
     let (mut outcome, mut report) = good();
-    outcome.operations.ok = 3;
+    report.figures.ok = 3;
     assert_eq!(status_and_check(&outcome, &report), (Status::Unknown, "floor".to_owned()));
     report.checks.push(check(Ruling::Unknown(Inconclusive {
         checker: "kv.search",
@@ -138,6 +138,15 @@ fn hashes_that_differ_are_a_broken_guarantee() {
     let (mut outcome, report) = good();
     outcome.convergence = Convergence::HashesDiffer { reason: "m1 1, m2 2".to_owned() };
     assert_eq!(status_and_check(&outcome, &report), (Status::Broken, "hashes_agree".to_owned()));
+}
+
+#[test]
+fn the_floor_counts_only_checked_operations() {
+    let (outcome, mut report) = good();
+    report.figures.ok = 56;
+    let verdict = judged(&outcome, &report).unwrap();
+    assert_eq!(verdict.verdict, Status::Unknown);
+    assert_eq!((verdict.checked_operations(), verdict.operations.sent()), (Some(56), 303));
 }
 
 #[test]

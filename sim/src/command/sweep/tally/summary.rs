@@ -36,6 +36,9 @@ pub(in super::super) struct Summary {
     pub(super) runs_per_core_hour: f64,
     pub(super) sim_seconds_per_cpu_second: f64,
     pub(super) ok_operations: u64,
+    /// The successful operations that were checked for linearizability.
+    pub(super) checked_operations: u64,
+    pub(super) sent_operations: u64,
     pub(super) failures: Vec<Failure>,
     /// Groups of similar failures, with one example each.
     pub(in super::super) buckets: Vec<Group>,
@@ -104,6 +107,10 @@ impl Summary {
         }
         lines.extend(self.coverage.lines().iter().map(|line| format!("  {line}")));
         lines.extend(self.unreached.lines(self.runs).iter().map(|line| format!("  {line}")));
+        lines.push(format!(
+            "  checked for linearizability: {} of the {} successful operations; {} sent",
+            self.checked_operations, self.ok_operations, self.sent_operations,
+        ));
         lines.push(format!(
             "  {} ok; {:.0} runs per core-hour, {:.1} simulated seconds per CPU-second, peak {:.0} MB",
             count(self.ok_operations, "operation"),

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use mettle_reports::verdict::Operations;
+use mettle_reports::verdict::{CHECKED_OPERATIONS, Operations};
 use mettle_scenarios::parse;
 use mettle_sweep::child::Cost;
 
@@ -35,7 +35,7 @@ fn verdict(word: Status, effect: u64) -> Verdict {
         course: Vec::new(),
         findings: Vec::new(),
         sim_seconds: 10.0,
-        operations: Operations { ok: 100, fail: 0, unknown: 0 },
+        operations: Operations { ok: 100, fail: 2, unknown: 1 },
         traffic: BTreeMap::new(),
         faults: vec![FaultCount {
             name: "kill".to_owned(),
@@ -46,7 +46,7 @@ fn verdict(word: Status, effect: u64) -> Verdict {
         }],
         probes: BTreeMap::from([("wal synced".to_owned(), 2)]),
         examined: BTreeMap::from([("lease".to_owned(), 0), ("header".to_owned(), 9)]),
-        seen: BTreeMap::from([("op put".to_owned(), 9)]),
+        seen: BTreeMap::from([("op put".to_owned(), 9), (CHECKED_OPERATIONS.to_owned(), 90)]),
         leaders: 1,
         trace_hash: "0".repeat(32),
         plan_hash: "0".repeat(32),
@@ -125,6 +125,7 @@ fn figures_count_every_process_and_failures_carry_their_command() {
     tally.add(&broken);
     let summary = tally.summary();
     assert_eq!((summary.runs, summary.pass, summary.broken, summary.ok_operations), (2, 1, 1, 200));
+    assert_eq!((summary.checked_operations, summary.sent_operations), (180, 206));
     assert!((summary.runs_per_core_hour - 4800.0).abs() < 1e-6);
     assert!((summary.sim_seconds_per_cpu_second - 20.0 / 1.5).abs() < 1e-9);
     let object = serde_json::to_value(&summary).unwrap();
