@@ -14,7 +14,7 @@ use crate::directed::Selection;
 use crate::error::{Diagnostic, LoadError};
 use crate::fault::ScenarioContext;
 use crate::number::Number;
-use crate::reader::{Keys, Layers, Section, Source};
+use crate::reader::{Keys, Layers, Section, Source, TOP_LEVEL};
 use crate::settings::{
     Cluster, ClusterSettings, DiskSettings, LimitSettings, MEMBERS_MAX, NetworkSettings,
     ServiceSettings, Traffic, TrafficTable,
@@ -86,6 +86,13 @@ pub struct Scenario {
     pub floor: FloorRule,
     /// Warnings about retired keys, and about settings that cannot have the intended effect.
     pub warnings: Vec<Diagnostic>,
+}
+
+impl Scenario {
+    /// Returns whether `shrink` wrote the file.
+    fn is_shrunk(&self) -> bool {
+        self.why.starts_with("Shrunk from a failure")
+    }
 }
 
 /// Loads a scenario file. `probes` are the probes that the server defines.
@@ -163,9 +170,9 @@ pub(crate) fn read(
     check_script: CheckScript,
 ) -> Result<Scenario, LoadError> {
     let warnings = &RefCell::default();
-    let source = Source { layers, probes, warnings };
+    let source = Source { layers, probes, known_keys: schema::known_keys, warnings };
     let table = layers.merged()?;
-    let root = Section::new(source, "the scenario", 0..0, &table);
+    let root = Section::new(source, TOP_LEVEL, 0..0, &table);
     let allowed: Vec<&str> = schema::keys().iter().map(|spec| spec.key).collect();
     root.only(&allowed)?;
     let title = root.required("title")?;

@@ -265,8 +265,27 @@ fn fault(section: &Section<'_>, kind: &Kind, is_step: bool) -> Result<Fault<Draw
     allowed.retain(|key| *key != "delay" || waits);
     allowed.retain(|key| *key != "nth" || section.has(Trigger::key(section)));
     allowed.extend(kind.parameters().iter().map(|spec| spec.key));
+    misplaced(section, kind, &allowed)?;
     section.only(&allowed)?;
     kind.read(&mut Keys::of(Some(section)))
+}
+
+/// Rejects a key that is valid only with another key, or for another kind of fault.
+fn misplaced(section: &Section<'_>, kind: &Kind, allowed: &[&str]) -> Result<(), LoadError> {
+    let is_misplaced = |key: &&str| section.has(key) && !allowed.contains(key);
+    let reject = |key: &str, problem: String, remedy: String| -> Result<(), LoadError> {
+        Err(section.complain(key, problem).remedy(remedy).into())
+    };
+    if let Some(key) = ["delay", "nth"].into_iter().find(is_misplaced) {
+        let remedy = "add `after`, or set the start time with `at`".to_owned();
+        return reject(key, format!("`{key}` requires a trigger"), remedy);
+    }
+    let lasts = ["for", "duration"].into_iter().find(is_misplaced);
+    if let Some(key) = lasts.filter(|_| kind.lasts == Lasts::Instant) {
+        let remedy = "repeat it with `every` and `times`, or use a kind that lasts".to_owned();
+        return reject(key, format!("`{}` is instantaneous", kind.word), remedy);
+    }
+    Ok(())
 }
 
 fn nth(section: &Section<'_>) -> Result<Number, LoadError> {

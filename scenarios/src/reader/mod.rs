@@ -6,6 +6,7 @@ mod keys;
 mod layers;
 mod numbers;
 mod strings;
+mod unknown_key;
 
 use std::cell::RefCell;
 use std::ops::Range;
@@ -19,6 +20,7 @@ use crate::retired;
 pub(crate) use key_spec::{Form, KeySpec, defined, definitions, table};
 pub(crate) use keys::Keys;
 pub(crate) use layers::Layers;
+pub(crate) use unknown_key::{KnownKey, TOP_LEVEL};
 
 /// The file being parsed, and the context that its tables share.
 #[derive(Clone, Copy)]
@@ -26,6 +28,8 @@ pub(crate) struct Source<'s> {
     pub(crate) layers: &'s Layers,
     /// The names of the probes that the server defines.
     pub(crate) probes: &'s [&'s str],
+    /// Lists the keys of all tables, for the remedy of an unknown key.
+    pub(crate) known_keys: fn() -> Vec<KnownKey>,
     /// The problems found so far that do not prevent a run.
     pub(crate) warnings: &'s RefCell<Vec<Diagnostic>>,
 }
@@ -71,7 +75,9 @@ impl<'s> Section<'s> {
                 let complaint = self
                     .source
                     .complain(key.span(), format!("unknown key `{word}` in {}", self.name));
-                return Err(complaint.allowed(word, allowed).remedy("remove it").into());
+                let known = (self.source.known_keys)();
+                let table = (self.name.as_str(), allowed);
+                return Err(unknown_key::explain(complaint, word, table, &known).into());
             }
         }
         Ok(())
@@ -122,13 +128,14 @@ impl<'s> Section<'s> {
             DeValue::String(_) => "a string",
             DeValue::Integer(_) => "a number",
             DeValue::Float(_) => "a decimal number",
-            DeValue::Boolean(_) => "true or false",
+            DeValue::Boolean(true) => "`true`",
+            DeValue::Boolean(false) => "`false`",
             DeValue::Datetime(_) => "a date",
             DeValue::Array(_) => "a list",
             DeValue::Table(_) => "a table",
         };
         self.source
-            .complain(found.span(), format!("`{key}` is {kind}, not {wanted}"))
+            .complain(found.span(), format!("`{key}` is {kind}, but must be {wanted}"))
             .remedy(format!("write {wanted}"))
             .into()
     }

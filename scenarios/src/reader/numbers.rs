@@ -29,7 +29,11 @@ impl Section<'_> {
         limits: std::ops::RangeInclusive<u64>,
     ) -> Result<u64, LoadError> {
         let DeValue::Integer(integer) = found.get_ref() else {
-            return Err(self.wrong_type(key, found, "a whole number"));
+            let wanted = match limits.into_inner() {
+                (0, 1) => "0 or 1".to_owned(),
+                (least, most) => format!("a whole number from {least} to {most}"),
+            };
+            return Err(self.wrong_type(key, found, &wanted));
         };
         let number = i128::from_str_radix(integer.as_str(), integer.radix()).ok();
         let fits = number.and_then(|number| u64::try_from(number).ok());
@@ -72,7 +76,9 @@ impl Section<'_> {
     ) -> Result<Option<Number>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(None) };
         let number = match found.get_ref() {
-            DeValue::Integer(_) => Number::One(self.whole(key, found, limits)?),
+            DeValue::Integer(_) | DeValue::Boolean(_) => {
+                Number::One(self.whole(key, found, limits)?)
+            }
             DeValue::Array(items) if !items.is_empty() => {
                 let numbers = items.iter().map(|item| self.whole(key, item, limits.clone()));
                 Number::OneOf(numbers.collect::<Result<_, _>>()?)

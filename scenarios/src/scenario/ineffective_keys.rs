@@ -11,7 +11,7 @@ type Rule = (bool, &'static str, &'static str);
 /// Warns of each such key in the scenario's own file. Inherited keys serve other scenarios too.
 pub(super) fn check(root: &Section<'_>, scenario: &Scenario) -> Result<(), LoadError> {
     // `shrink` copies the settings of the original run next to its recorded workload.
-    if scenario.why.starts_with("Shrunk from a failure") {
+    if scenario.is_shrunk() {
         return Ok(());
     }
     for (holds, paths, reason) in
@@ -32,7 +32,7 @@ fn warn(section: &Section<'_>, path: &str, reason: &str) -> Result<(), LoadError
         section.warn(
             section
                 .complain(path, format!("`{path}` has no effect, because {reason}"))
-                .remedy("remove it, or change the other setting"),
+                .remedy(format!("change that setting, so that `{path}` takes effect")),
         );
     }
     Ok(())

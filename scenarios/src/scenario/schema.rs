@@ -6,7 +6,7 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::directed::{self, DirectedTest, Selection};
 use crate::fault;
-use crate::reader::{Form, KeySpec, Keys, definitions, table};
+use crate::reader::{Form, KeySpec, Keys, KnownKey, TOP_LEVEL, definitions, table};
 use crate::settings::{
     Cluster, DiskSettings, FloorRule, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
 };
@@ -37,6 +37,17 @@ pub(crate) fn keys() -> Vec<KeySpec> {
         settings("service", Keys::forms(ServiceSettings::read_keys)),
         settings("floor", Keys::forms(FloorRule::read_keys)),
     ]
+}
+
+/// Returns the keys of the top level, the settings and the kinds of fault.
+pub(super) fn known_keys() -> Vec<KnownKey> {
+    let of_faults = fault::all().flat_map(|(_, kind)| {
+        KnownKey::all(
+            &format!("a fault of another kind, such as `{}`", kind.word),
+            &kind.parameters(),
+        )
+    });
+    KnownKey::all(TOP_LEVEL, &keys()).into_iter().chain(of_faults).collect()
 }
 
 /// Returns the schema as JSON text.

@@ -153,6 +153,13 @@ fn member(section: &Section<'_>, scenario: &Scenario) -> Result<u32, LoadError> 
             .remedy(format!("write 1 to {members}, or raise `members` in [cluster]"))
             .into());
     }
+    let cluster = &scenario.cluster;
+    let is_last_voter = member > 1 && member == members.saturating_sub(cluster.replicas.most());
+    // A shrunk scenario has the members that the original run drew, and relies on the redirection.
+    if cluster.arbiter.most() == 1 && is_last_voter && !scenario.is_shrunk() {
+        let problem = format!("m{member} is the arbiter, so the request goes to another member");
+        section.warn(section.complain("member", problem).remedy("name a member that stores keys"));
+    }
     Ok(member as u32)
 }
 

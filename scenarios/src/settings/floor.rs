@@ -152,6 +152,6 @@ impl Floor {
     pub const WRITTEN_FAULTS: &str = "written_faults";
     /// The key in `traffic` that is 1 if the scenario names its directed tests, so that each must run.
     pub const NAMED_TESTS: &str = "named_tests";
-    /// The key in `traffic` that is 1 if the scenario has a script, so that each operation must begin.
+    /// The key in `traffic` that is 1 if the scenario has a script, so that each operation must begin, and one must be served.
     pub const WRITTEN_OPERATIONS: &str = "written_operations";
 }

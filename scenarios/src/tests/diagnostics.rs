@@ -85,17 +85,16 @@ fn an_unknown_key_is_refused_with_the_allowed_words() {
               7 | probe = "x"
                 | ^^^^^
               allowed: kind, target, name, id, at, after, after_fault, every, times, then, for
-              remedy: remove it
+              remedy: did you mean `probe` in a fault of another kind, such as `crash_at`?
         "#]],
     );
     refused_fault(
         "kind = \"reset\"\nfor = \"1s\"",
         expect![[r#"
-            scenarios/x.toml:7:1: unknown key `for` in [[fault]]
+            scenarios/x.toml:7:7: `reset` is instantaneous
               7 | for = "1s"
-                | ^^^
-              allowed: kind, target, name, id, at, after, after_fault, every, times, then, how
-              remedy: remove it
+                |       ^^^^
+              remedy: repeat it with `every` and `times`, or use a kind that lasts
         "#]],
     );
     refused(
@@ -111,11 +110,35 @@ fn an_unknown_key_is_refused_with_the_allowed_words() {
 }
 
 #[test]
+fn the_remedy_for_a_guessed_key_names_the_right_one() {
+    let cases = [
+        ("[traffic]\nauth = true", "`access`?"),
+        ("enable_auth = true", "`access` in [traffic]?"),
+        ("[traffic]\nproxy = true", "`proxy_permille` in [traffic.calls]?"),
+        ("election_timeout = '1s'", "`election`?"),
+        ("nodes = 3", "`members`?"),
+        ("duration = '5s'", "`duration` in [traffic]?"),
+        ("directed_tests = 'all'", "`directed_tests`, outside this table"),
+        ("[disk]\nfsync = '1ms'", "`sync`?"),
+        ("[[fault]]\nkind = 'kill'\nduration = '3s'", "`for`?"),
+        ("[[fault]]\nkind = 'kill'\nmember = 2", "`target`?"),
+        ("[[operation]]\nat = '1s'\nget = { key = 'a' }", "`range`?"),
+        ("zzz = 1", "replace it with an allowed key"),
+        ("arbiter = true", "write 0 or 1"),
+    ];
+    for (body, remedy) in cases {
+        let text = format!("title = 't'\nwhy = 'w'\n[cluster]\n{body}");
+        let error = parse("x.toml", "x", &text, &PROBES).unwrap_err().to_string();
+        assert!(error.lines().last().unwrap().contains(remedy), "{error}");
+    }
+}
+
+#[test]
 fn wrong_types_and_negative_numbers_are_refused() {
     refused(
         "[cluster]\nmembers = \"three\"",
         expect![[r#"
-            scenarios/x.toml:4:11: `members` is a string, not a whole number, a range such as "1..40" or a list such as [1, 3, 5]
+            scenarios/x.toml:4:11: `members` is a string, but must be a whole number, a range such as "1..40" or a list such as [1, 3, 5]
               4 | members = "three"
                 |           ^^^^^^^
               remedy: write a whole number, a range such as "1..40" or a list such as [1, 3, 5]
@@ -142,7 +165,7 @@ fn wrong_types_and_negative_numbers_are_refused() {
     refused(
         "[cluster]\n[traffic]\nduration = 60",
         expect![[r#"
-            scenarios/x.toml:5:12: `duration` is a number, not a time such as "10s" or "5s..20s"
+            scenarios/x.toml:5:12: `duration` is a number, but must be a time such as "10s" or "5s..20s"
               5 | duration = 60
                 |            ^^
               remedy: write a time such as "10s" or "5s..20s"
@@ -160,7 +183,7 @@ fn wrong_types_and_negative_numbers_are_refused() {
     refused(
         "fault = 7\n[cluster]",
         expect![[r#"
-            scenarios/x.toml:3:9: `fault` is a number, not tables: [[fault]]
+            scenarios/x.toml:3:9: `fault` is a number, but must be tables: [[fault]]
               3 | fault = 7
                 |         ^
               remedy: write tables: [[fault]]
@@ -326,7 +349,7 @@ fn numbers_that_cannot_be_drawn_are_refused() {
     refused(
         "[cluster]\n[traffic]\nclients = []",
         expect![[r#"
-            scenarios/x.toml:5:11: `clients` is a list, not a whole number, a range such as "1..40" or a list such as [1, 3, 5]
+            scenarios/x.toml:5:11: `clients` is a list, but must be a whole number, a range such as "1..40" or a list such as [1, 3, 5]
               5 | clients = []
                 |           ^^
               remedy: write a whole number, a range such as "1..40" or a list such as [1, 3, 5]
@@ -431,11 +454,10 @@ fn a_start_that_never_comes_is_refused() {
     refused_fault(
         "kind = \"kill\"\ndelay = \"1s\"",
         expect![[r#"
-            scenarios/x.toml:7:1: unknown key `delay` in [[fault]]
+            scenarios/x.toml:7:9: `delay` requires a trigger
               7 | delay = "1s"
-                | ^^^^^
-              allowed: kind, target, name, id, at, after, after_fault, every, times, then, for
-              remedy: remove it
+                |         ^^^^
+              remedy: add `after`, or set the start time with `at`
         "#]],
     );
     refused_fault(
@@ -454,7 +476,7 @@ fn a_start_that_never_comes_is_refused() {
               9 | at = "1s"
                 | ^^
               allowed: kind, target, name, id, after, after_fault, delay, for
-              remedy: remove it
+              remedy: did you mean `delay`?
         "#]],
     );
 }

@@ -171,7 +171,7 @@ fn settings_that_no_run_could_pass_are_reported() {
             ),
             ("[cluster]\n[[faults]]\nkind = 'kill'", "did you mean `fault`?"),
             ("[cluster]\n[cluster]", "duplicate key"),
-            ("cluster = 3", "`cluster` is a number, not a table: [cluster]"),
+            ("cluster = 3", "`cluster` is a number, but must be a table: [cluster]"),
             ("[cluster]\n[swarm]\nfaults = 99", "`faults` is out of range"),
         ],
     );

@@ -28,6 +28,14 @@ fn traffic_is_drawn_unless_the_file_says_otherwise() {
 }
 
 #[test]
+fn a_request_for_the_arbiter_gets_a_warning() {
+    let warnings =
+        |member| read(&format!("arbiter = 1\n{PUT}at = '1s'\nmember = {member}")).unwrap().warnings;
+    assert!(warnings(3)[0].problem.starts_with("m3 is the arbiter"));
+    assert_eq!(warnings(2), []);
+}
+
+#[test]
 fn operations_are_sorted_by_time_and_numbered_by_lane() {
     let body = format!(
         "{PUT}at = '4s'\n{PUT}at = '1s'\n{PUT}at = '2s'\nname = '1l1.9'\n\
