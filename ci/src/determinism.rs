@@ -33,7 +33,15 @@ fn hashes(root: &Path, alias: &str) -> Option<BTreeMap<String, String>> {
     let file = target(root).join(format!("hashes-{alias}.ndjson"));
     let _ = std::fs::remove_file(&file);
     let options = ["--seeds", "1..2", "--checkpoint", &file.to_string_lossy()];
-    output(root, &[&[alias, "sweep"][..], &SHIPPED, &options].concat())?;
+    // A directory would also select its saved plans, which are made for their own seeds.
+    let mut files = Vec::new();
+    for directory in SHIPPED {
+        files.extend(
+            mettle_scenarios::catalog::below(&root.join("scenarios").join(directory)).ok()?,
+        );
+    }
+    let files: Vec<&str> = files.iter().filter_map(|it| it.to_str()).collect();
+    output(root, &[&[alias, "sweep"][..], &files, &options].concat())?;
     let text = std::fs::read_to_string(&file).ok()?;
     let entry = |line: &str| {
         let run: Value = serde_json::from_str(line).ok()?;

@@ -13,7 +13,7 @@ use super::sample_rate::SampleRate;
 /// Arguments of `sweep`
 #[derive(Args, Debug)]
 pub(crate) struct SweepArgs {
-    /// Scenario files, scenario names, directories of scenarios, or plans (.json)
+    /// Scenario files, scenario names, plans (.json), or directories of either
     #[arg(required = true, value_name = "SCENARIO_OR_DIR")]
     pub(crate) scenarios: Vec<String>,
     /// Enable a planted bug in every run, on one member or on all; can be repeated

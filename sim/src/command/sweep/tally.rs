@@ -130,6 +130,8 @@ impl Tally {
                 self.runs,
                 count(self.wanted, "run")
             ))
+        } else if self.runs == 0 {
+            Some("the sweep made no runs".to_owned())
         } else if !missing.is_empty() {
             Some(format!("required coverage is missing: {}", missing.join(", ")))
         } else {
@@ -197,8 +199,8 @@ impl Tally {
         self.unreached().missing(self.runs_of_everything)
     }
 
-    /// Returns the most severe exit code, in the order 1, 4, 2, 3, 0. A sweep is unknown (3) if it has unfinished runs
-    /// or lacks required coverage.
+    /// Returns the most severe exit code, in the order 1, 4, 2, 3, 0. A sweep is unknown (3) if it has no runs or
+    /// unfinished ones, or lacks required coverage.
     pub(super) fn exit_code(&self) -> u8 {
         if self.word(Status::Broken) > 0 {
             Status::Broken.exit_code()
@@ -206,7 +208,7 @@ impl Tally {
             EXIT_HARNESS
         } else if self.word(Status::NoConvergence) > 0 {
             Status::NoConvergence.exit_code()
-        } else if self.word(Status::Unknown) > 0 || self.left() > 0 || !self.missing().is_empty() {
+        } else if self.word(Status::Unknown) > 0 || self.shortfall().is_some() {
             Status::Unknown.exit_code()
         } else {
             0

@@ -79,6 +79,9 @@ impl Summary {
         if let Some(stopped) = self.stopped {
             lines.push(format!("  stopped {stopped}"));
         }
+        if self.runs == 0 {
+            lines.push("unknown: the sweep made no runs".to_owned());
+        }
         if self.left > 0 {
             lines.push(format!("  not started: {}", count(self.left, "run")));
         }

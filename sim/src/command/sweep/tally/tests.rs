@@ -98,6 +98,16 @@ fn a_sweep_that_was_stopped_is_unknown() {
 }
 
 #[test]
+fn a_sweep_without_runs_is_unknown() {
+    let mut expired = Tally::new(10, 0);
+    expired.stop(Stopped::Hours(0.0));
+    for tally in [Tally::new(0, 0), expired] {
+        assert_eq!(tally.exit_code(), 3);
+        assert!(tally.summary().page().contains("unknown: the sweep made no runs"));
+    }
+}
+
+#[test]
 fn a_sweep_stopped_by_its_time_limit_passes() {
     let mut tally = Tally::new(1000, 5);
     tally.add(&judged(Status::Pass, 1));
