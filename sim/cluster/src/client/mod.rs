@@ -189,7 +189,7 @@ impl Client {
     }
 
     /// Returns `member`, or a data member instead of an arbiter or an unused machine.
-    fn serving(&self, member: Member) -> Member {
+    pub(crate) fn serving(&self, member: Member) -> Member {
         match self.model.as_ref().map(Model::endpoints) {
             Some(known) if !known.contains(&member) => known[self.process as usize % known.len()],
             _ => member,

@@ -4,6 +4,7 @@
 
 pub(crate) mod fault_counters;
 pub mod ledger;
+pub(crate) mod script;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -17,6 +18,7 @@ use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_platform::BoxFuture;
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
+use mettle_scenarios::settings::Floor;
 use mettle_scenarios::{checks, time::MILLISECOND};
 use mettle_spec::{PlannedAction, RunSpec};
 #[cfg(madsim)]
@@ -99,6 +101,32 @@ impl RunContext {
     /// Returns whether clients add the edge cases that only the simulated Mettle is known to support.
     pub(crate) fn has_edge_cases(&self) -> bool {
         self.spec.edge_cases && self.capabilities().handles_edge_cases
+    }
+
+    /// Records that a request was not served as written, if the scenario has a script.
+    pub(crate) fn missed(&self, miss: script::Miss, what: std::fmt::Arguments<'_>) {
+        if self.spec.floor.traffic.contains_key(Floor::WRITTEN_OPERATIONS) {
+            script::Script::of(self.model()).missed(miss, what.to_string());
+        }
+    }
+
+    /// Records that the request `name` for `member` goes to another member, if it does.
+    pub(crate) fn note_redirection(
+        &self,
+        name: std::fmt::Arguments<'_>,
+        client: &Client,
+        member: Member,
+    ) {
+        let receiver = client.serving(member);
+        if receiver != member && !client.is_indirect() {
+            let is_arbiter = self.spec.arbiter() == Some(member.into());
+            let cause = if is_arbiter { "the arbiter" } else { "not in the cluster" };
+            let miss = script::Miss::Redirected;
+            self.missed(
+                miss,
+                format_args!("{name} went to {receiver}, because {member} is {cause}"),
+            );
+        }
     }
 
     pub(crate) fn election_ns(&self) -> u64 {

@@ -7,6 +7,7 @@ pub(crate) mod contest;
 pub(crate) mod tenant;
 
 use mettle_checker::access::LOCK_SLOT;
+use mettle_scenarios::settings::Floor;
 use mettle_scenarios::tape::{Step, StepName, StepPurpose};
 use mettle_scenarios::time::MILLISECOND;
 use mettle_spec::RunSpec;
@@ -236,8 +237,9 @@ pub(crate) fn draw(spec: &RunSpec, streams: Streams) -> Vec<Step> {
     };
     let (mut steps, mut begin_ns) = (Vec::new(), spec.cluster.election_ms * MILLISECOND);
     let mut stream = streams.open("access set-up", 0, 0);
-    // A late set-up meets faults and open streams.
-    if flag(&mut stream) {
+    // A late set-up meets drawn faults and open streams. What a scenario's author wrote must meet the users.
+    let written = [Floor::WRITTEN_FAULTS, Floor::WRITTEN_OPERATIONS];
+    if flag(&mut stream) && !written.iter().any(|it| spec.floor.traffic.contains_key(*it)) {
         begin_ns += stream.below(spec.duration_ns * 2 / 5 + 1);
         steps.push(step(Step::ACCESS_CLIENTS.start, 1, begin_ns, &mut stream, Action::SetUp));
     }

@@ -11,6 +11,7 @@ use mettle_scenarios::settings::Floor;
 
 use super::Finished;
 use super::findings::finding;
+use crate::context::script::Script;
 use crate::outcome::Convergence;
 
 /// Returns a reason for each step, operation and directed test that the scenario's author wrote, and that never ran.
@@ -46,6 +47,9 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
         let unsent = script.filter(|name| !ledger.model().has_begun(*name));
         let reason = "its client was still busy when the traffic ended";
         unrun.extend(unsent.map(|name| format!("operation {name} did not run: {reason}")));
+        unrun.extend(
+            spec.tape().into_iter().flat_map(|it| Script::of(ledger.model()).objections(it)),
+        );
     }
     if required(Floor::NAMED_TESTS) > 0 {
         unrun.extend(skipped_tests(run));
@@ -65,6 +69,27 @@ fn skipped_tests(run: Finished<'_>) -> impl Iterator<Item = String> {
             format!("the directed test {} did not run: {reason}", test.name())
         },
     )
+}
+
+/// Notes the scripted requests that failed, and the faults that preceded the users.
+fn note_departures(Finished { spec, outcome, ledger, .. }: Finished<'_>) {
+    let (model, script) = (ledger.model(), Script::of(ledger.model()));
+    if let Some(note) = script.unanswered() {
+        model.not_checked(note);
+    }
+    if !spec.traffic.access {
+        return;
+    }
+    let Some(from_ns) = script.access_from_ns() else {
+        return model.not_checked("authentication, whose set-up did not finish".to_owned());
+    };
+    let faults = outcome.timeline.faults.iter();
+    if let early @ 1.. = faults.filter(|it| (1..from_ns).contains(&it.start_ns)).count() {
+        let from = time(from_ns);
+        model.not_checked(format!(
+            "authentication until {from}, when it was enabled; faults before that: {early}"
+        ));
+    }
 }
 
 /// Makes the verdict count what the checks of the history left out.
@@ -100,6 +125,7 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
     if run.context.is_none() {
         model.not_checked("availability, because the cluster's faults are unknown".to_owned());
     }
+    note_departures(run);
     let skipped = skipped_tests(run).filter(|_| verdict.verdict == Status::Pass);
     let note = |reason| finding(Status::Unknown, NOT_CHECKED, reason);
     verdict.notes.extend(model.unchecked().into_iter().chain(skipped).map(note));

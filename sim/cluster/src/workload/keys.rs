@@ -24,6 +24,7 @@ use super::{Tasks, Workload, operation_counts, racing};
 use crate::client::Client;
 use crate::client::recorder::{CallResult, Count};
 use crate::context::RunContext;
+use crate::context::script::Miss;
 use crate::generator::{ClientView, Generator, LaneNumber, Operation, Own, Source, When};
 
 pub(super) const WORKLOAD: Workload =
@@ -249,6 +250,8 @@ impl Lane {
     async fn call(&mut self, operation: Operation, member: Member) {
         let Operation { request, patience, .. } = &operation;
         self.group.run.model().begin_operation(operation.name);
+        let name = operation.name;
+        self.group.run.note_redirection(format_args!("operation {name}"), &self.client, member);
         let called = self.client.call_for(member, request.clone(), *patience).await;
         let run = &self.group.run;
         operation_counts::count(&run.recorder, run.now_ns(), &operation, &called);
@@ -266,7 +269,17 @@ impl Lane {
                 if called.outcome == Outcome::Fail
                     && !NOT_TAKEN.iter().any(|(_, text)| *text == error.message) => {}
             // When replaying, the recording already determines the backoff and which member to call next.
-            CallResult::NeverSent(_) | CallResult::Refused(_) if operation.member.is_some() => {}
+            CallResult::NeverSent(error) | CallResult::Refused(error)
+                if operation.member.is_some() =>
+            {
+                let is_read = matches!(
+                    request,
+                    Request::Range(_) | Request::LeaseTimeToLive(_) | Request::LeaseLeases(_)
+                );
+                let is_open = called.outcome == Outcome::Unknown && !is_read;
+                let miss = if is_open { Miss::Indeterminate } else { Miss::Unserved };
+                run.missed(miss, format_args!("operation {name} at {member}: {}", error.code));
+            }
             CallResult::NeverSent(_) | CallResult::Refused(_) => {
                 self.backoff_ns = self.move_on(member, operation.name.ordinal) * MILLISECOND;
             }

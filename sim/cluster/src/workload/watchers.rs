@@ -6,6 +6,7 @@ use super::choices::{LastWatch, Opening, begin};
 use super::{Tasks, Workload, racing};
 use crate::client::{Act, Client, TimedAct, WatchSession};
 use crate::context::RunContext;
+use crate::context::script::Miss;
 use crate::generator::{WatchPlan, Watcher, Watches};
 use crate::sabotage::sabotaged;
 
@@ -104,7 +105,12 @@ async fn listen(
         needs_leader: plan.is_some_and(|it| it.needs_leader),
         deadline_ns: run.spec.traffic.deadline_ns,
     };
+    let member = opening.member;
+    run.note_redirection(format_args!("a watch"), client, member);
     let progress = client.listen(session, |_| {}).await;
+    if !progress.iter().any(|it| it.created) {
+        run.missed(Miss::Unserved, format_args!("a watch at {member} was not created"));
+    }
     // `zip` drops the watchers that were not yet created when the stream ended.
     let watched = opening.requests.iter().map(|it| it.request.clone()).zip(progress).collect();
     LastWatch { watched, member: opening.member }

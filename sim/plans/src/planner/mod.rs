@@ -67,7 +67,7 @@ pub fn without_quiet_period(
         plan.floor.traffic.insert(Floor::WRITTEN_FAULTS.to_owned(), scenario.faults.len() as u64);
     }
     if scenario.floor.ok_operations.is_none()
-        && scenario.tape.as_ref().is_some_and(|it| !it.steps.is_empty())
+        && scenario.tape.as_ref().is_some_and(|it| !it.steps.is_empty() || !it.watches.is_empty())
     {
         plan.floor.traffic.insert(Floor::WRITTEN_OPERATIONS.to_owned(), 1);
     }

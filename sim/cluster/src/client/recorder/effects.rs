@@ -2,11 +2,14 @@
 
 use std::ops::RangeInclusive;
 
-use mettle_checker::history::{Op, Outcome};
+use mettle_checker::history::{Op, Outcome, Request, Response};
 use mettle_world::member::Member;
 
 use super::Recorder;
 use crate::sabotage::sabotaged;
+
+/// The longest TTL that a server grants (s).
+const TTL_MAX: i64 = 9_000_000_000;
 
 impl Recorder {
     /// Returns whether `member` successfully served an operation or watch response that began at or after `from_ns`.
@@ -20,6 +23,24 @@ impl Recorder {
                 && record.outcome == Outcome::Ok
                 && (op.is_operation() || op == Op::WatchResponse)
         })
+    }
+
+    /// Returns whether a lease of more than `ttl_s` may have been granted, and was not revoked since.
+    pub(crate) fn may_have_lease_above(&self, ttl_s: u64) -> bool {
+        let mut ids = Vec::new();
+        for record in self.state().records.iter().filter(|it| it.outcome != Outcome::Fail) {
+            match (&record.request, &record.response) {
+                (Request::LeaseGrant(grant), _)
+                    if !(ttl_s as i64 + 1..=TTL_MAX).contains(&grant.ttl) => {}
+                (Request::LeaseGrant(_), Some(Response::LeaseGrant(lease))) => ids.push(lease.id),
+                (Request::LeaseGrant(grant), _) => ids.push(grant.id),
+                (Request::LeaseRevoke(lease), Some(Response::LeaseRevoke(_))) => {
+                    ids.retain(|id| *id != lease.id)
+                }
+                _ => {}
+            }
+        }
+        !ids.is_empty()
     }
 
     /// Returns whether an operation sent to `member` during `time` took at least `least_ns`.

@@ -1,8 +1,8 @@
 //! Lease checks of the converge phase: every member reports a lease's keys and TTL, and all leases finally expire.
 
 use mettle_checker::history::{
-    Blob, LeaseGrantRequest, LeaseLeasesRequest, LeaseTimeToLiveRequest, PutRequest, Request,
-    RequestOp, Response,
+    Blob, LeaseGrantRequest, LeaseLeasesRequest, LeaseRequest, LeaseTimeToLiveRequest, PutRequest,
+    Request, RequestOp, Response,
 };
 use mettle_scenarios::checks;
 use mettle_scenarios::time::SECOND;
@@ -143,6 +143,41 @@ impl Attempt<'_> {
                 format!("a request to {member} kept failing with no fault active: {error}");
             self.retry(client, reason).await?;
         }
+    }
+
+    /// Waits for the leases that outlast the generated ones, and revokes those that would take too long.
+    pub(super) async fn end_long_leases(&mut self, client: &mut Client) -> Result<(), String> {
+        let is_due = |_: &Member| self.run.recorder.may_have_lease_above(LONGEST_TTL);
+        let Some(member) = self.members().first().copied().filter(is_due) else { return Ok(()) };
+        let list = Request::LeaseLeases(LeaseLeasesRequest {});
+        let Response::LeaseLeases(listed) = self.call_until_ok(client, member, list).await? else {
+            return Ok(());
+        };
+        let (limit_s, mut wait_s) = (LONGEST_TTL.max(self.run.spec.converge_ns / SECOND / 2), 0);
+        for lease in listed.leases {
+            let id = lease.id;
+            let query = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: true });
+            let left_s = match self.call_until_ok(client, member, query).await? {
+                Response::LeaseTimeToLive(lease) => lease.ttl.max(0).unsigned_abs(),
+                _ => 0,
+            };
+            if left_s <= limit_s {
+                wait_s = wait_s.max(left_s);
+                continue;
+            }
+            self.run.model().not_checked("the expiry of leases that outlast the run".to_owned());
+            let revoke = Request::LeaseRevoke(LeaseRequest { id });
+            while let Some(error) =
+                client.call(member, revoke.clone(), self.call_ns()).await.error()
+                && !error.ends_with("lease not found")
+            {
+                self.retry(client, format!("{member} did not revoke lease {id:x}: {error}"))
+                    .await?;
+            }
+        }
+        client.pause(wait_s * SECOND).await;
+        self.restart_deadline();
+        Ok(())
     }
 
     /// Waits until all leases have expired, so that no expiry deletes keys during the later steps.

@@ -72,6 +72,7 @@ async fn agree(progress: &mut Progress<'_>) -> Step {
     let began_ns = progress.began_ns;
     let (attempt, client) = progress.converging();
     let run = attempt.run;
+    attempt.end_long_leases(client).await?;
     if run.spec.traffic.weights.lease > 0 {
         attempt.lease_is_listed(client).await?;
         attempt.leases_expire(client).await?;

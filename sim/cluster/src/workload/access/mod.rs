@@ -27,12 +27,13 @@ use futures_util::stream::FuturesUnordered;
 use mettle_scenarios::tape::Step;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::{Tasks, Workload};
 use crate::client::Transport;
 use crate::client::accounts::{APP, ROOT, is_stale_token};
 use crate::context::RunContext;
+use crate::context::script::{Miss, Script};
 use crate::generator::access::{Action, Operation, draw};
 use actor::Actor;
 
@@ -74,6 +75,7 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
             let mut root = Actor::new(&run);
             root.may_disable = may_disable;
             if root.set_up(enables_early && root.epoch == 0).await.is_ok() {
+                Script::of(run.model()).enabled_access(run.now_ns());
                 let clients = queues
                     .iter()
                     .map(|(host, queue)| operate(root.on(ClientNumber::auxiliary(*host)), queue));
@@ -86,6 +88,7 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
 async fn operate(mut actor: Actor, queue: &Queue) {
     let queue = || queue.lock().expect("no holder panics");
     let (mut tenant, mut contest, drawn) = (None, None, actor.client.transport());
+    let is_scripted = actor.run.spec.tape().is_some_and(|it| it.steps.iter().any(Step::is_access));
     // Only the modelled operations use the drawn transport.
     actor.client = actor.client.using(Transport::Grpc);
     loop {
@@ -119,6 +122,13 @@ async fn operate(mut actor: Actor, queue: &Queue) {
         for _ in 0..2 {
             match Box::pin(perform(&mut actor, operation.action)).await {
                 Err(status) if is_stale_token(status.message()) => actor.forget_token(),
+                Err(status) if status.code() == Code::Unavailable && is_scripted => {
+                    actor.run.missed(
+                        Miss::Unserved,
+                        format_args!("operation {}: Unavailable", step.name),
+                    );
+                    break;
+                }
                 _ => break,
             }
         }
