@@ -25,6 +25,7 @@ impl Examination {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Skip {
     InferredStart,
+    OutsideEpochs,
     OldRevision,
     UnseenRevision,
     OmittedField,
@@ -44,6 +45,7 @@ pub(crate) enum Skip {
 /// The stable name of each [`Skip`], in order, and a description of what it counts.
 const TEXTS: [(&str, &str); Skip::AmbiguousWriter as usize + 1] = [
     ("inferred_start", "the initial keys and leases, which were inferred"),
+    ("outside_epochs", "successful operations between epochs, or at a member outside of one"),
     ("old_revision", "responses about revisions whose contents are not known"),
     ("unseen_revision", "headers with a revision whose write no response shows"),
     ("omitted_field", "fields that were not recorded, such as those of a header"),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use mettle_excuses::{Cause, Failure, table};
 use serde::{Deserialize, Serialize};
 
 use crate::history::{
@@ -25,9 +26,50 @@ pub struct Epoch {
     pub inherited: Option<(u64, usize)>,
     /// When the last watch cache had noticed it (ns). Until then, a cache may serve the previous epoch.
     pub caches_ns: Option<u64>,
+    /// The periods in which single members may have had another history.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub outsiders: Vec<Outsider>,
+}
+
+/// A period in which a member was not part of an epoch, for example because it alone was restored.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Outsider {
+    /// The member's number.
+    pub member: u64,
+    /// The start of the period (ns).
+    pub from_ns: u64,
+    /// Its end (ns), unless it lasted as long as the epoch.
+    pub until_ns: Option<u64>,
+    /// When a response last proved that the member had another history (ns).
+    pub diverged_ns: Option<u64>,
+}
+
+impl Outsider {
+    /// Returns whether the member may have served a call in this period.
+    fn overlaps(&self, record: &Record) -> bool {
+        let cause = Cause::from((self.member, self.from_ns..self.until_ns.unwrap_or(u64::MAX)));
+        let time = record.call_ns..=record.return_ns.unwrap_or(u64::MAX);
+        let failure = Failure::new(record.member, time, "response of another history");
+        table::OUTSIDER.covers(&cause, &failure)
+    }
+
+    /// Returns whether a call in this period may have changed the epoch's store.
+    fn may_have_forwarded(&self, record: &Record) -> bool {
+        let has_diverged = self.from_ns <= record.call_ns && record.return_ns <= self.diverged_ns;
+        record.outcome == Outcome::Ok
+            && !matches!(record.request, Request::Range(_))
+            && !has_diverged
+    }
 }
 
 impl Epoch {
+    /// Returns whether every record of the run belongs to this epoch.
+    pub(super) fn is_whole_run(&self) -> bool {
+        self.store.is_none() && self.ended_ns.is_none() && self.outsiders.is_empty()
+    }
+
     /// Returns the records that belong to this epoch. A call that may belong to another has an unknown outcome.
     pub fn records(&self, all: &[Record]) -> Vec<Record> {
         let ended_ns = self.ended_ns.unwrap_or(u64::MAX);
@@ -58,15 +100,11 @@ impl Epoch {
         if return_ns < self.began_ns {
             return None;
         }
+        if let Some(outsider) = self.outsiders.iter().find(|it| it.overlaps(record)) {
+            return outsider.may_have_forwarded(record).then(|| as_unknown(record));
+        }
         if record.call_ns < self.began_ns || self.ended_ns.is_some_and(|ns| ns <= return_ns) {
-            let unknown = Record::called(
-                record.id,
-                alone(record),
-                record.member,
-                record.call_ns,
-                record.request.clone(),
-            );
-            return (record.outcome == Outcome::Ok).then_some(unknown);
+            return (record.outcome == Outcome::Ok).then(|| as_unknown(record));
         }
         let revision = record.response.as_ref().and_then(Response::header).map(|it| it.revision);
         let first = self.store.map_or(i64::MIN, |(_, revision)| revision);
@@ -78,14 +116,7 @@ impl Epoch {
         };
         // The opening read does not show whether a lease without keys was revoked before or after it.
         if !is_kept && matches!(record.response, Some(Response::LeaseRevoke(_))) {
-            let request = record.request.clone();
-            return Some(Record::called(
-                record.id,
-                alone(record),
-                record.member,
-                record.call_ns,
-                request,
-            ));
+            return Some(as_unknown(record));
         }
         is_kept.then(|| record.clone())
     }
@@ -113,6 +144,10 @@ pub(super) fn history(whole: &History, epochs: &[Epoch], index: usize) -> Option
         records.iter().any(|it| it.outcome == Outcome::Ok && it.request.op().is_operation());
     is_checkable
         .then(|| History { origin: Origin { start_revision, ..whole.origin.clone() }, records })
+}
+
+fn as_unknown(record: &Record) -> Record {
+    Record::called(record.id, alone(record), record.member, record.call_ns, record.request.clone())
 }
 
 /// Converts an earlier grant into one of unknown outcome, because the epoch may have inherited its lease.

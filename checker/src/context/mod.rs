@@ -14,10 +14,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::{self, AccessHistory};
 use crate::epochs::{self, Reset};
-use crate::history::{Blob, History, PlainOp, Record};
+use crate::history::{Blob, History, Outcome, PlainOp, Record};
 use crate::rejection::refusals;
+use crate::skipped::Skip;
 use crate::{Check, ClusterSettings, Examination, Options, Report, Skipped, Verdict};
-pub use epoch::Epoch;
+pub use epoch::{Epoch, Outsider};
 
 /// The circumstances of a complete recording: one in which no other client wrote.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,7 +77,7 @@ impl Context {
             Options { cluster: self.settings(options, u64::MAX), lease_tolerance_ns, ..*options };
         let (mut report, mut times) = (access::empty_report(), BTreeMap::new());
         let mut skipped = Skipped::default();
-        if self.epochs.iter().all(|it| it.store.is_none() && it.ended_ns.is_none()) {
+        if self.epochs.iter().all(Epoch::is_whole_run) {
             Examination { report, skipped } = crate::examine(history, &within);
         } else {
             for part in
@@ -86,6 +87,9 @@ impl Context {
                 skipped.merge(&part.skipped);
                 merge(&mut report, part.report);
             }
+            let is_ok = |it: &&Record| it.outcome == Outcome::Ok && it.request.op().is_operation();
+            let ok = history.records.iter().filter(is_ok).count();
+            skipped.add(Skip::OutsideEpochs, ok.saturating_sub(report.figures.ok as usize));
             let verdict = crate::sufficient(&report.figures);
             add(&mut report, Check { name: crate::verdict::ASSUMPTIONS, verdict, examined: 0 });
         }

@@ -77,6 +77,23 @@ fn each_epoch_is_checked_from_the_store_that_it_inherits() {
 }
 
 #[test]
+fn an_outsider_is_excused_only_for_its_own_calls_in_its_period() {
+    let with = |member, until_ns, diverged_ns| {
+        let outsiders = vec![Outsider { member, from_ns: 10, until_ns, diverged_ns }];
+        let epoch = Epoch { opened_ns: Some(0), outsiders, ..Epoch::default() };
+        Context { epochs: vec![epoch], ..Context::default() }
+    };
+    let at_m3 = |record| Record { member: 3, ..record };
+    let stale = vec![put(0, "a", 2), put(1, "b", 3), at_m3(read(2, 0, "a", 2))];
+    assert_eq!(verdict(&with(3, None, None), stale.clone()), "legal");
+    assert_eq!(verdict(&with(2, None, None), stale.clone()), "broken", "another member");
+    assert_eq!(verdict(&with(3, Some(20), None), stale), "broken", "it had returned");
+    let forwarded = vec![put(0, "a", 2), at_m3(put(1, "b", 3)), read(2, 0, "b", 3)];
+    assert_eq!(verdict(&with(3, None, None), forwarded.clone()), "legal");
+    assert_eq!(verdict(&with(3, None, Some(15)), forwarded), "broken", "it had another history");
+}
+
+#[test]
 fn a_quota_error_is_legal_only_after_its_cause() {
     let message = "etcdserver: mvcc: database space exceeded".to_owned();
     let error = RpcError { code: "ResourceExhausted".to_owned(), message };

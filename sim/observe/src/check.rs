@@ -160,7 +160,7 @@ pub(crate) struct Context<'a> {
     pub(crate) member: Member,
     /// The leader of the epoch's highest term.
     pub(crate) leader: Option<Member>,
-    /// False while members may have different histories, so that each can be compared only with itself.
+    /// False while the member may have another history than its peers, so that it can be compared only with itself.
     pub(crate) in_epoch: bool,
     /// What the members have reported, including this event.
     pub(crate) history: &'a History,

@@ -74,6 +74,11 @@ impl Rules {
     /// Checks a fact that `member` reports at `now_ns` against earlier facts and the contents of the disks.
     pub fn hear(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn WalSource) {
         self.history.record(now_ns, member, fact, &mut self.durable, media);
+        if matches!(fact, Fact::BecameLeader { .. })
+            && self.history.outsiders.get(&member) == Some(&true)
+        {
+            self.model.set_contested(true, now_ns);
+        }
         self.check(now_ns, member, Event::Fact(fact), media);
         if matches!(fact, Fact::Digested { .. }) {
             self.history.state_parts.clear();
@@ -119,11 +124,13 @@ impl Rules {
         media: &dyn WalSource,
     ) -> Option<(Work, usize)> {
         self.now_ns = now_ns;
+        let is_outside = !matches!(event, Event::EpochBegins | Event::EpochEnds | Event::RunEnds)
+            && self.history.outsiders.contains_key(&member);
         let mut at = Context {
             now_ns,
             member,
             leader: self.leader_now(),
-            in_epoch: !self.is_between_epochs,
+            in_epoch: !self.is_between_epochs && !is_outside,
             history: &self.history,
             model: &self.model,
             settings: &self.settings,

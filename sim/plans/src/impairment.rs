@@ -58,6 +58,8 @@ pub enum Impairment {
     Unsettled,
     /// A `buggify!` in its code has recently returned true.
     Buggified,
+    /// A member with the same cluster id and another history may stop it.
+    Contested,
 }
 
 impl Impairment {

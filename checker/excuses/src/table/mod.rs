@@ -30,10 +30,12 @@ macro_rules! excuses {
     (@optional $value:expr) => { Some($value) };
 }
 
+mod epochs;
 mod members;
 
+pub use epochs::*;
 pub use members::*;
 
 /// The entries, under the headings of the page.
 pub const GROUPS: &[(&str, &[crate::scope::Excuse])] =
-    &[("Checks during a simulation", members::GROUP)];
+    &[("Checks during a simulation", members::GROUP), ("Changes of history", epochs::GROUP)];

@@ -19,7 +19,7 @@ pub(super) fn check(
     let damaged =
         |members: &[Member]| members.iter().filter(|it| !run.budget.is_whole(**it)).count();
     let is_met = |need: &Need| match need {
-        Need::OneHistory => model.open_epoch().is_some(),
+        Need::OneHistory => model.open_epoch().is_some() && model.outsiders().is_empty(),
         Need::IntactDisks => damaged(&model.members()) == 0,
         Need::IntactTargets => {
             let voting = group.iter().filter(|it| model.machine(**it).role != Role::Replica);

@@ -3,6 +3,8 @@
 //! Without `cfg(madsim)` the members are real processes (see `target::real`), but the interface is the same.
 
 pub(crate) mod fault_counters;
+#[cfg(madsim)]
+pub(crate) mod firewall;
 pub mod ledger;
 pub(crate) mod script;
 
@@ -370,6 +372,8 @@ impl RunContext {
     /// Boots the host for the client `number`.
     pub(crate) fn client_env(&self, number: ClientNumber) -> ClientEnv {
         let platform = self.environment.client_platform(number);
+        #[cfg(madsim)]
+        self.block_outsiders(number);
         let environment = self.environment.clone();
         ClientEnv {
             net: platform.net,

@@ -59,6 +59,7 @@ impl Cluster {
         let by_disk = self.explained(number, cause);
         let is = |what| self.model().is_impaired(number, &[what], now_ns);
         let always = self.model().epoch().is_none()
+            || is(Impairment::Contested)
             || !by_disk && (is(Impairment::Displaced) || is(Impairment::ChangingMembership));
         let by_operator =
             always && follows_from_operator(cause, &reason, is(Impairment::Displaced));

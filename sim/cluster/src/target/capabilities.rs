@@ -70,6 +70,8 @@ capabilities! {
     rejects_stale_tokens,
     /// It detects an unfinished restore at startup.
     detects_unfinished_restore,
+    /// Its members reject a peer with the same cluster id and another history.
+    rejects_other_histories,
     /// It reports why it does not serve.
     explains_waits,
 }

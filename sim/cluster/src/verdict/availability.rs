@@ -118,7 +118,8 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
         });
         let mut leaders = whole.leaders.to_vec();
         leaders.retain(|it| time.contains(&it.at_ns));
-        let own = (time != (0..whole.end_ns)).then(|| epoch.records(whole.records));
+        let own = (time != (0..whole.end_ns) || !epoch.outsiders.is_empty())
+            .then(|| epoch.records(whole.records));
         let run = Run {
             records: own.as_deref().unwrap_or(whole.records),
             exemptions: &whole.exemptions.iter().cloned().chain(before).collect::<Vec<_>>(),
@@ -161,6 +162,7 @@ fn of_operator(model: &Model) -> Vec<Exemption> {
         (Impairment::Stopped, "stop"),
         (Impairment::Displaced, "rejoin"),
         (Impairment::ChangingMembership, "membership change"),
+        (Impairment::Contested, "competing cluster"),
     ];
     let of_kind = |(kind, what)| {
         let periods = model.periods(kind).into_iter();

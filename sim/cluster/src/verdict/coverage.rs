@@ -1,13 +1,16 @@
 //! Says what a run covered, and what it left out.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use mettle_checker::display::time;
-use mettle_observe::model::Impairment;
+use mettle_excuses::{Excuse, Failure, table};
+use mettle_observe::model::{Impairment, Model};
 use mettle_plans::planner::{rule_of, step_of, unmet_need};
 use mettle_reports::timeline::Topic;
 use mettle_reports::verdict::{HISTORY_SKIPS, NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::settings::Floor;
+use mettle_world::member::Member;
 
 use super::Finished;
 use super::findings::finding;
@@ -100,9 +103,12 @@ pub(super) fn note_skipped(run: Finished<'_>, skipped: &mettle_checker::Skipped)
     }
 }
 
-/// Adds the run's features and omissions to its verdict, and its epochs and stopped members to its page.
-pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
-    let (Finished { spec, outcome, .. }, model) = (run, run.ledger.model());
+/// Describes the epochs and what they leave out. Returns how many have opened.
+fn describe_epochs(model: &Model, end_ns: u64) -> usize {
+    let count = |excuse: &Excuse, member: u64, time: Range<u64>| {
+        let failure = Failure::at(member, time.start, excuse.errors[0]);
+        model.excuse(excuse, [(member, time)], &failure);
+    };
     let epochs =
         (1..).zip(model.epochs()).filter(|(_, it)| it.opened_ns.is_some()).collect::<Vec<_>>();
     for (index, (number, epoch)) in epochs.iter().enumerate() {
@@ -110,12 +116,36 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
             let time = epoch.began_ns..epoch.ended_ns.unwrap_or(u64::MAX);
             model.annotate(Topic::Epoch, None, time, format!("epoch {number}"));
         }
+        for outsider in &epoch.outsiders {
+            let period = outsider.from_ns..outsider.until_ns.or(epoch.ended_ns).unwrap_or(end_ns);
+            let (member, text) = (Member::of(outsider.member as u32), "may have another history");
+            model.annotate(Topic::Exempt, Some(member), period.clone(), text.to_owned());
+            model.not_checked(format!(
+                "{member} while it may have had another history; marker keys were checked"
+            ));
+            count(&table::OUTSIDER, outsider.member, period);
+        }
         if let Some(ended_ns) = epoch.ended_ns {
-            let next_ns = epochs.get(index + 1).and_then(|(_, next)| next.opened_ns);
-            let (from, to) = (time(ended_ns), time(next_ns.unwrap_or(outcome.timeline.end_ns)));
+            let next_ns =
+                epochs.get(index + 1).and_then(|(_, next)| next.opened_ns).unwrap_or(end_ns);
+            let (from, to) = (time(ended_ns), time(next_ns));
             model.not_checked(format!("keys, watches, leases and availability between epochs, from {from} to {to}; marker keys were checked"));
+            count(&table::BETWEEN_EPOCHS, 0, ended_ns..next_ns);
         }
     }
+    // Every machine has the same periods.
+    for (member, period) in model.periods(Impairment::Contested) {
+        if member == Member::first() {
+            count(&table::COMPETING_CLUSTER, 0, period);
+        }
+    }
+    epochs.len()
+}
+
+/// Adds the run's features and omissions to its verdict, and its epochs and stopped members to its page.
+pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
+    let (Finished { spec, outcome, .. }, model) = (run, run.ledger.model());
+    let epochs = describe_epochs(model, outcome.timeline.end_ns);
     for (member, time) in model.periods(Impairment::Stopped) {
         model.annotate(Topic::Stopped, Some(member), time, "stopped by the operator".to_owned());
     }
@@ -140,7 +170,7 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
         ("regions", spec.network.longest_latency() != spec.network.latency),
         ("redb", spec.limits.redb > 0),
         ("single_member", spec.members == 1),
-        ("new_epoch", epochs.len() > 1),
+        ("new_epoch", epochs > 1),
     ];
     verdict.seen.extend(
         features.into_iter().filter(|it| it.1).map(|(name, _)| (format!("feature {name}"), 1)),

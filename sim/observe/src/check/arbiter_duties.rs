@@ -46,7 +46,7 @@ impl Check for ArbiterDuties {
                 )
             }
             Event::Fact(Fact::Other { what: "arbiter truncates", number }) => {
-                model.epoch()?;
+                at.in_epoch.then_some(())?;
                 // The arbiter may act on a report from before such a member joined.
                 let joined =
                     [Impairment::ChangingMembership, Impairment::Displaced, Impairment::Stopped];

@@ -20,6 +20,7 @@ impl Check for Durability {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         let Context { member, media, in_epoch, .. } = *at;
         let violation = match event {
+            Event::Fact(_) if at.history.outsiders.contains_key(&member) => None,
             Event::Fact(Fact::Committed { index, term, crc }) => {
                 let violation = at.durable.committed(media, index, EntryId { term, crc });
                 at.cases.add(checks::COMMITTED_DURABLE, in_epoch);

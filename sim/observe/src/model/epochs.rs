@@ -1,12 +1,15 @@
 //! Epochs: the periods in which the cluster has a single history. Checks apply within each.
 //!
-//! An action that may discard acknowledged writes, such as a restore, ends the epoch. The next one *begins* once all
-//! running members share one history, and *opens* to the workloads once its store has been read.
+//! An action that may discard acknowledged writes, such as a restore, ends the epoch. The next one *begins* once
+//! a quorum serves again, and *opens* to the workloads once its store has been read.
+//!
+//! An action that leaves a quorum unchanged only makes its targets *outsiders*, until they show the epoch's history.
 
 use mettle_checker::access::AccessHistory;
-use mettle_checker::context::Epoch;
+use mettle_checker::context::{Epoch, Outsider};
+use mettle_world::member::Member;
 
-use super::Model;
+use super::{Impairment, Model};
 
 impl Model {
     pub fn epochs(&self) -> Vec<Epoch> {
@@ -22,6 +25,42 @@ impl Model {
     /// Like [`Model::epoch`], if that epoch has opened.
     pub fn open_epoch(&self) -> Option<usize> {
         self.epoch().filter(|_| self.state().epochs.last().is_none_or(|it| it.opened_ns.is_some()))
+    }
+
+    /// Returns the members that are outside the current epoch.
+    pub fn outsiders(&self) -> Vec<Member> {
+        let state = self.state();
+        let current = state.epochs.last().filter(|it| it.ended_ns.is_none());
+        let periods = current.into_iter().flat_map(|it| &it.outsiders);
+        periods.filter(|it| it.until_ns.is_none()).map(|it| Member::of(it.member as u32)).collect()
+    }
+
+    pub fn is_outside(&self, member: Member) -> bool {
+        self.outsiders().contains(&member)
+    }
+
+    /// Changes the current period of an outsider.
+    pub fn update_outsider(&self, member: Member, change: impl FnOnce(&mut Outsider)) {
+        let is_it = |it: &&mut Outsider| it.member == u64::from(member) && it.until_ns.is_none();
+        self.update_epoch(|epoch| epoch.outsiders.iter_mut().find(is_it).map_or((), change));
+    }
+
+    /// Begins a new period outside the current epoch, or ends one.
+    pub fn set_outside(&self, member: Member, is_outside: bool, now_ns: u64) {
+        self.update_outsider(member, |it| it.until_ns = Some(now_ns));
+        let mut outsider = Outsider::default();
+        (outsider.member, outsider.from_ns) = (member.into(), now_ns);
+        self.update_epoch(|epoch| {
+            epoch.outsiders.retain(|it| it.until_ns != Some(it.from_ns));
+            epoch.outsiders.extend(is_outside.then_some(outsider));
+        });
+    }
+
+    /// Begins or ends a period in which an outsider may stop the epoch's members.
+    pub fn set_contested(&self, is_contested: bool, now_ns: u64) {
+        for member in self.machines(|_| true) {
+            self.set_impaired(member, Impairment::Contested, is_contested, now_ns);
+        }
     }
 
     /// Returns the first revision of the latest epoch whose events can be checked.

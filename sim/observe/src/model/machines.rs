@@ -89,7 +89,9 @@ impl Model {
 
     /// Returns the members that should serve keys.
     pub fn serving(&self) -> Vec<Member> {
-        self.machines(|it| it.is_member() && it.role != Role::Arbiter)
+        let mut serving = self.machines(|it| it.is_member() && it.role != Role::Arbiter);
+        serving.retain(|it| !self.is_outside(*it));
+        serving
     }
 
     /// Returns the machines to which clients send their requests. There is at least one.

@@ -68,6 +68,16 @@ impl Observer {
         self.state().rules.begin_epoch(environment.now_ns(), running, &environment.disk);
     }
 
+    /// Stops comparing a member with the others. `may_compete` means that it may have their cluster id.
+    pub fn separate(&self, member: Member, may_compete: bool) {
+        self.state().rules.history.outsiders.insert(member, may_compete);
+    }
+
+    pub fn admit(&self, member: Member) {
+        let environment = &self.0.environment;
+        self.state().rules.admit(environment.now_ns(), member, &environment.disk);
+    }
+
     /// Returns the index of the entry that created `revision` in this epoch.
     pub fn index_of(&self, revision: i64) -> Option<u64> {
         self.state().rules.index_of(revision)

@@ -146,9 +146,11 @@ impl Observer {
         self.state().rules.leader_now()
     }
 
-    /// Returns the members that consider themselves leader, each with its term and the time of its election (ns).
+    /// Returns the members of the epoch that consider themselves leader, each with its term and the time of its election (ns).
     pub fn in_office(&self) -> BTreeMap<Member, (u64, u64)> {
-        self.state().rules.in_office().clone()
+        let mut leaders = self.state().rules.in_office().clone();
+        leaders.retain(|member, _| !self.0.model.is_outside(*member));
+        leaders
     }
 
     /// Returns the highest index that a member has reported as committed since it last started, or 0.

@@ -173,3 +173,30 @@ fn between_epochs_a_member_is_compared_only_with_its_own_disk() {
     assert_eq!(violations(false), [own, twice, own, checks::COMMITTED_DURABLE]);
     assert_eq!(violations(true), [own, own]);
 }
+
+#[test]
+fn only_an_outsider_may_commit_other_entries() {
+    let is_reported = |outsider| {
+        let mut run = Fixture::new();
+        run.rules.history.outsiders.insert(Member::new(outsider), true);
+        let commit = |term| Fact::Committed { index: 1, term, crc: 0 };
+        run.rules.hear(0, Member::new(2), commit(2), &run.disks);
+        run.facts(&[commit(3)]).contains(&checks::COMMITTED_EQUAL)
+    };
+    assert!(!is_reported(1) && !is_reported(2));
+    assert!(is_reported(3));
+}
+
+#[test]
+fn only_an_outsider_with_the_cluster_id_is_a_competing_cluster() {
+    let is_contested = |outsider, may_compete| {
+        let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
+        let scenario = mettle_scenarios::parse("x", "x", text, &[]).unwrap();
+        let mut rules = Rules::of(&mettle_plans::planner::plan(&scenario, 1, &[], &[]), None);
+        rules.history.outsiders.insert(outsider, may_compete);
+        rules.hear(5, M1, Fact::BecameLeader { term: 2 }, &Disks::default());
+        rules.model.is_impaired(M2, &[crate::model::Impairment::Contested], 5)
+    };
+    assert!(is_contested(M1, true));
+    assert!(!is_contested(M1, false) && !is_contested(M2, true));
+}

@@ -38,6 +38,8 @@ pub(crate) struct History {
     pub(crate) inherited_index: Option<u64>,
     /// The highest term of the epoch in which a member has campaigned.
     campaign_term: u64,
+    /// The members that may have another history, and whether each may have the epoch's cluster id.
+    pub(crate) outsiders: BTreeMap<Member, bool>,
 
     /// The member that stores no keys, and so has no revision to compare.
     pub(crate) arbiter: Option<Member>,
@@ -63,12 +65,21 @@ impl History {
         durable: &mut Durable,
         media: &dyn WalSource,
     ) {
+        let is_inside = !self.outsiders.contains_key(&member);
         match fact {
             Fact::BecameLeader { term } => {
-                self.elected(now_ns, member, term);
+                if is_inside {
+                    self.elected(now_ns, member, term);
+                }
                 self.in_office.insert(member, (term, now_ns));
             }
             Fact::SteppedDown { .. } => drop(self.in_office.remove(&member)),
+            Fact::Committed { index, .. } if !is_inside => {
+                self.committed_by.insert(member, index);
+            }
+            Fact::Applied { index, revision } if !is_inside => {
+                self.applied_by.insert(member, (index, revision));
+            }
             Fact::Committed { index, term, crc } => {
                 self.committed_by.insert(member, index);
                 let commit = Commit { entry: EntryId { term, crc }, first: member, reports: 0 };
@@ -101,6 +112,7 @@ impl History {
     pub(crate) fn candidacy(&mut self, at_ns: u64, member: Member, event: &RaftEvent<'_>) {
         if let RaftEvent::Says(MessageSummary { term, word: MessageKind::VoteGranted, .. }) = *event
             && self.campaign_term < term
+            && !self.outsiders.contains_key(&member)
         {
             self.campaign_term = term;
             self.candidacies.push(Candidacy { at_ns, member: u32::from(member).into(), term });

@@ -63,6 +63,8 @@ struct State {
     caches: BTreeMap<ClientNumber, i64>,
     /// The first record and the first stream of an epoch after the first.
     epoch_start: Option<(u64, u64)>,
+    /// The members whose revisions may be of another history.
+    outsiders: BTreeSet<u64>,
     /// The streams whose end was recorded before their client gave up.
     abandoned_streams: BTreeSet<u64>,
 }
@@ -178,6 +180,17 @@ impl Recorder {
         state.access = AccessHistory::default();
     }
 
+    /// Sets whether the revisions in a member's responses may be of another history.
+    #[cfg(madsim)]
+    pub(crate) fn set_outside(&self, member: Member, is_outside: bool) {
+        let outsiders = &mut self.state().outsiders;
+        if is_outside {
+            outsiders.insert(member.into());
+        } else {
+            outsiders.remove(&member.into());
+        }
+    }
+
     /// Allocates an id for a new watch stream.
     pub fn stream(&self) -> u64 {
         let mut state = self.state();
@@ -220,7 +233,9 @@ impl Recorder {
         state.in_flight = state.in_flight.saturating_sub(1);
         state.calls.entry(id).or_default().ended_ns = now_ns;
         let called = state.records[id as usize].clone();
-        if state.is_current(called.process, |(first, _)| id >= first) {
+        if state.is_current(called.process, |(first, _)| id >= first)
+            && !state.outsiders.contains(&called.member)
+        {
             match ending {
                 CallResult::Answered(response) => state.revisions.on_response(response),
                 CallResult::Refused(error) => state.revisions.on_error(&called.request, error),

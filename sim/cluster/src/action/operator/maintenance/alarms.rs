@@ -23,7 +23,7 @@ pub(in crate::action::operator) fn note_disarmed(run: &RunContext, kind: AlarmTy
 /// Disarms the operator's earlier alarms again, if one of them may be why `at` rejected a write with `error`.
 pub(super) async fn disarm_again(run: &RunContext, client: &Client, at: Member, error: &str) {
     // An epoch opens with a write and loses no entry, so an alarm that returns within it is a bug.
-    if run.model().open_epoch().is_some() {
+    if run.model().open_epoch().is_some() && !run.model().is_outside(at) {
         return;
     }
     let alarms = run.model().shared(Disarmed::default).0.lock().expect("no holder panics").clone();

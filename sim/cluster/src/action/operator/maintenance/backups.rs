@@ -4,7 +4,7 @@ use mettle_observe::model::{Flags, Role};
 use mettle_world::member::Member;
 
 use super::markers::PREFIX;
-use super::{Maintainer, epochs};
+use super::{Maintainer, epochs, outsiders};
 use crate::action::operator::machines::TIMEOUT;
 use crate::action::operator::oracle::Directory;
 use crate::target::RestoreOptions;
@@ -12,7 +12,7 @@ use crate::target::RestoreOptions;
 impl Maintainer {
     /// Saves a snapshot for a later restore, from a running member or from its directory.
     pub(super) async fn save_backup(&mut self, member: Member, offline: bool) -> bool {
-        let epoch = self.model().open_epoch().filter(|_| self.amnesia(member).is_none());
+        let epoch = self.epoch_of(member);
         let saved = if offline {
             self.operator.stop(&[member]).await;
             let saved = self.operator.save(member, member).await;
@@ -43,9 +43,9 @@ impl Maintainer {
     ) -> bool {
         let (run, model) = (self.run.clone(), self.model().clone());
         let with_role = |role| model.machines(|it| it.is_enabled && it.role == role);
-        let (sources, replicas) = (with_role(Role::Data), with_role(Role::Replica));
+        let (sources, mut replicas) = (with_role(Role::Data), with_role(Role::Replica));
         for source in sources {
-            if self.backup.is_none() {
+            if self.backup.is_none() && !model.is_outside(source) {
                 self.save_backup(source, false).await;
             }
         }
@@ -56,8 +56,10 @@ impl Maintainer {
         keys.sort_by_key(|(.., [created, ..])| *created);
         // A replica is not a founder, so it is added to the restored cluster afterwards.
         let mut group: Vec<_> = group.iter().copied().filter(|it| !replicas.contains(it)).collect();
-        self.operator.kill(&[&group[..], &replicas].concat());
-        epochs::end(&run);
+        self.operator.kill(&group);
+        outsiders::separate(&run, &group, true);
+        replicas.retain(|_| model.epoch().is_none());
+        self.operator.kill(&replicas);
         let mut cluster = if alone { Vec::new() } else { model.peer_urls() };
         cluster.retain(|(it, _)| !group.contains(it) && model.machine(*it).role != Role::Replica);
         cluster.extend(group.iter().map(|it| (*it, self.operator.flags(*it).peer_url)));
@@ -80,11 +82,14 @@ impl Maintainer {
             keys.into_iter().map(|(key, ..)| key).collect(),
             !keeps_members,
         );
-        self.declare(&cluster);
+        outsiders::separate(&run, &group, !alone && !new_token);
+        if alone || model.epoch().is_none() {
+            self.move_to(&cluster, true);
+        }
         self.assess(&failed);
-        if failed.is_empty() && group.len() > cluster.len() / 2 {
+        if failed.is_empty() && group.len() > cluster.len() / 2 && model.epoch().is_none() {
             if self.in_service().is_empty() {
-                epochs::begin(&run, parent.map(|epoch| (epoch, revision)));
+                epochs::begin(&run, parent.map(|epoch| (epoch, revision)), &[]);
                 self.markers.make_whole(&run);
             } else if cluster.len() > 1 {
                 self.markers.state().doubtful.retain(|it| !group.contains(it));

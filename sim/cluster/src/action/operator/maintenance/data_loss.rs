@@ -12,9 +12,9 @@ use mettle_observe::model::Machine;
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 
-use super::Maintainer;
 use super::copies::committed;
 use super::markers::{Markers, key};
+use super::{Maintainer, outsiders};
 use crate::action::operator::oracle::Directory;
 use crate::context::RunContext;
 
@@ -57,6 +57,10 @@ struct Witnessed {
 impl Maintainer {
     pub(super) fn forget(&mut self, member: Member, directory: Directory, voters: Option<usize>) {
         self.amnesia.insert(member, Amnesia { since_ns: self.now_ns(), voters, directory });
+        // It may now join an outsider.
+        if self.model().is_outside(member) || outsiders::exist(&self.run) {
+            outsiders::separate(&self.run, &[member], true);
+        }
         // If this member was forced into a new cluster but has not served yet, its writes need not survive.
         let pending = |reset: &&mut Reset| {
             reset.member == Some(member.into())
@@ -72,6 +76,12 @@ impl Maintainer {
     pub(super) fn amnesia(&self, member: Member) -> Option<Amnesia> {
         let amnesia = self.amnesia.get(&member).copied();
         amnesia.filter(|amnesia| self.markers.served_since(member, amnesia.since_ns).is_none())
+    }
+
+    /// Returns the open epoch, if a member's directory is known to belong to it.
+    pub(super) fn epoch_of(&self, member: Member) -> Option<usize> {
+        let is_known = self.amnesia(member).is_none() && !self.model().is_outside(member);
+        self.model().open_epoch().filter(|_| is_known)
     }
 
     /// Returns whether a member is in the middle of a rejoin, which voids its old WAL even if that reappears intact.
@@ -110,7 +120,6 @@ impl Maintainer {
         overlaps: bool,
         witnessed: Option<Witnessed>,
     ) {
-        super::epochs::end(&self.run);
         let accounts = self.run.recorder.accounts();
         if !self.run.capabilities().rejects_stale_tokens && accounts.may_be_enabled() {
             accounts.root.renew();
@@ -126,7 +135,7 @@ impl Maintainer {
         let held = self.held_by(member);
         let acks = self.markers.acks().into_iter().filter(|ack| held.contains(&ack.number));
         let kept = acks.map(|ack| key(ack.number)).collect();
-
+        outsiders::separate(&self.run, &[member], true);
         self.expose(Start::Keeping(kept), Some(member), true, None);
     }
 
@@ -192,6 +201,11 @@ impl Maintainer {
         let (writes, action) = (held.map(key).collect(), self.operator.fault.0);
         let until_ns = now_ns + self.duration_ns + AFTER_NS;
         let witnessed = Witnessed { writes, action, until_ns, copies };
+        let exposed = amnesiacs
+            .keys()
+            .copied()
+            .filter(|it| group.contains(it) || model.machine(*it).is_enabled);
+        outsiders::separate(&self.run, &exposed.collect::<Vec<_>>(), true);
         // Each disjoint quorum can start its own epoch, for example each empty member whose flags list only itself.
         for _ in 0..(group.len() / quorum).max(1) {
             self.expose(Start::Keeping(kept.clone()), None, true, Some(witnessed.clone()));

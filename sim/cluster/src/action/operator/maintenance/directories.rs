@@ -5,7 +5,7 @@ use std::time::Duration;
 use mettle_world::disk::{FileClass, Image};
 use mettle_world::member::Member;
 
-use super::{Maintainer, epochs};
+use super::{Maintainer, outsiders};
 use crate::action::operator::oracle::Directory;
 
 /// Delay between the first and the last files of a copy that is taken while the member runs.
@@ -51,7 +51,7 @@ impl Maintainer {
     pub(super) async fn put_back(&mut self, group: &[Member]) -> bool {
         self.operator.kill(group);
         // An old copy has forgotten its votes, which only a peer that kept running can detect.
-        epochs::end(&self.run);
+        outsiders::separate(&self.run, group, true);
         self.removing(group, |it, member| it.operator.put_back(member, &it.copies[&member].image));
         for member in group {
             self.run.cluster.set_old_copy(*member, true);
@@ -62,7 +62,9 @@ impl Maintainer {
             }
         }
         self.assess(group);
-        self.start_later(group).await
+        self.confirm_quorum(self.duration_ns).await;
+        self.operator.start(group);
+        true
     }
 
     pub(super) async fn wipe_data(&mut self, group: &[Member]) -> bool {
@@ -92,7 +94,7 @@ impl Maintainer {
                 || self.markers.served_since(*it, unmounted_ns).is_some()
         });
         for &member in &repaired {
-            epochs::end(&self.run);
+            outsiders::separate(&self.run, &[member], true);
             self.forget(member, Directory::WalLost, Some(self.fewest_voters(member)));
         }
         for (member, whole) in &copies {
@@ -100,6 +102,9 @@ impl Maintainer {
         }
         self.note_removed();
         self.assess(&repaired);
+        if !repaired.is_empty() {
+            self.confirm_quorum(0).await;
+        }
         self.operator.start(group);
         true
     }

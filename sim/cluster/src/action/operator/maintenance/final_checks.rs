@@ -8,8 +8,9 @@ use mettle_observe::model::{Flags, Role};
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
+use super::markers::READ_NS;
 use super::members::{list_at, set_list};
-use super::{Maintainer, epochs};
+use super::{Maintainer, epochs, outsiders};
 use crate::action::operator::oracle::{Directory, REMINDER_NS};
 use crate::outcome::Convergence;
 
@@ -21,7 +22,7 @@ impl Maintainer {
     pub(super) async fn conclude(&mut self) -> Result<(), Convergence> {
         let (run, began_ns) = (self.run.clone(), self.now_ns());
         run.cluster.raise_all();
-        if run.model().epoch().is_none() {
+        if run.model().epoch().is_none() || outsiders::exist(&run) {
             run.sleep(RECONNECT_TIME).await;
         }
         let (serving, silent) = loop {
@@ -59,21 +60,33 @@ impl Maintainer {
     /// Stops the machines outside the first cluster that serves, and opens its epoch.
     async fn keep_one_cluster(&mut self) -> Result<(), Convergence> {
         let (run, markers) = (&self.run.clone(), &self.markers.clone());
-        let candidates = run.model().machines(|it| it.is_enabled && it.role != Role::Arbiter);
+        let model = run.model();
+        let mut candidates = model.machines(|it| it.is_enabled && it.role != Role::Arbiter);
+        candidates.sort_by_key(|it| model.is_outside(*it));
         for at in candidates.repeat(5) {
-            if run.model().machine(at).is_enabled
-                && let Some((listed, outsiders)) =
-                    epochs::survey(run, &self.operator.client, markers, at).await
-                && !outsiders.contains(&at)
+            if model.machine(at).is_enabled
+                && let Some((listed, mut others)) =
+                    epochs::survey(run, &self.operator.client, markers, at, READ_NS).await
+                && !others.contains(&at)
             {
+                if model.is_outside(at) {
+                    epochs::end(run);
+                }
                 set_list(run, &listed);
-                if run.model().epoch().is_none() {
-                    self.abandon(&outsiders);
-                    epochs::begin(run, None);
+                let is_whole = others.is_empty();
+                others.retain(|it| model.epoch().is_none() || model.is_outside(*it));
+                self.abandon(&others);
+                if model.epoch().is_none() {
+                    epochs::begin(run, None, &[]);
+                }
+                for member in
+                    model.outsiders().into_iter().filter(|it| model.machine(*it).is_enabled)
+                {
+                    outsiders::admit(run, member);
                 }
                 epochs::open(run, &self.operator.client, markers, at).await;
-                if run.model().open_epoch().is_some() {
-                    if outsiders.is_empty() {
+                if model.open_epoch().is_some() {
+                    if is_whole {
                         markers.make_whole(run);
                     }
                     return Ok(());
@@ -198,7 +211,7 @@ impl Maintainer {
         let token = Some("empty".to_owned());
         self.operator
             .set_flags(member, Flags { cluster: alone, token, ..Flags::initial(member, 0) });
-        epochs::begin(&self.run, None);
+        epochs::begin(&self.run, None, &[]);
         self.operator.start(&[member]);
         self.run.sleep(RECONNECT_TIME).await;
     }

@@ -5,7 +5,7 @@ use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 
 use super::members::list_at;
-use super::{Maintainer, POLL, RETRY_NS, epochs};
+use super::{Maintainer, POLL, RETRY_NS, epochs, outsiders};
 use crate::action::operator::oracle::Row;
 
 impl Maintainer {
@@ -21,17 +21,17 @@ impl Maintainer {
         self.operator.stop(&stopped).await;
         self.run.sleep_until(self.now_ns() + self.duration_ns).await;
         let (is_first, has_data) = (self.forced.insert(member), self.has_data(member));
-        let parent = self.model().open_epoch().filter(|_| self.amnesia(member).is_none());
-        let inherited = parent.zip(self.run.observer.revision_of(member));
+        let inherited = self.epoch_of(member).zip(self.run.observer.revision_of(member));
         let alone = [(member, self.operator.flags(member).peer_url)];
         self.operator.set_force(member, true);
         self.expose_forced(member);
         self.markers.displace(&self.run, member);
         // The flag acts once, and etcd ignores it in an empty directory.
         let is_certain = is_first && has_data;
-        if is_certain && self.in_service().is_empty() {
+        let has_begun = is_certain && self.in_service().is_empty();
+        if has_begun {
             self.declare(&alone);
-            epochs::begin(&self.run, inherited);
+            epochs::begin(&self.run, inherited, &[]);
         }
         self.operator.start(&[member]);
         let (until_ns, mut is_served) = (self.now_ns() + RETRY_NS, false);
@@ -58,12 +58,12 @@ impl Maintainer {
             self.run.verify(checks::FORCED_ALONE, size == 1, reason);
         }
         if (is_served || stop_others) && size <= 1 {
-            self.declare(&alone);
+            self.move_to(&alone, outsiders::proof(&self.markers, u64::MAX).is_some());
         }
-        if !is_served {
-            epochs::end(&self.run);
-        } else if self.model().epoch().is_some() {
+        if has_begun && is_served {
             self.markers.make_whole(&self.run);
+        } else if has_begun {
+            epochs::end(&self.run);
         }
         // This affects only the next start. The running process keeps its arguments.
         self.operator.set_force(member, keep_flag);

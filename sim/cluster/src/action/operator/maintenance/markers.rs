@@ -4,24 +4,25 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use mettle_checker::history::{Blob, RangeRequest, Request, RequestOp, Response};
+use mettle_checker::history::{Blob, RangeRequest, Request, RequestOp, Response, ResponseOp};
 use mettle_observe::model::{Impairment, Role};
 use mettle_scenarios::time::SECOND;
-use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 
 use super::data_loss::Exposure;
-use super::{alarms, epochs};
+use super::{alarms, epochs, outsiders};
 use crate::client::Client;
 use crate::context::RunContext;
+use crate::context::firewall::INSPECTOR;
 use crate::generator::build::{get, put, txn};
 
 /// Every marker begins with this, and ends with [`DIGITS`] digits.
 pub(crate) const PREFIX: &str = "!w/";
 pub(super) const DIGITS: usize = 6;
-const HOST: ClientNumber = ClientNumber::auxiliary(90);
 /// Mean pause between a machine's requests (ns). It limits the number of keys, and so the size of the responses.
 const PACE_NS: u64 = 400_000_000;
+/// The usual deadline of a read (ns).
+pub(super) const READ_NS: u64 = 2 * SECOND;
 
 pub(super) fn key(number: u32) -> Blob {
     Blob::from(format!("{PREFIX}{number:0DIGITS$}"))
@@ -33,6 +34,8 @@ pub(super) struct Ack {
     pub(super) number: u32,
     pub(super) member: Member,
     pub(super) cluster: u64,
+    /// Whether the member was part of an epoch.
+    pub(super) is_inside: bool,
     /// The epoch and the index of its log entry, if they are known.
     pub(super) entry: Option<(usize, u64)>,
     pub(super) call_ns: u64,
@@ -46,7 +49,7 @@ pub(in crate::action::operator) struct Markers(Mutex<State>);
 pub(super) struct State {
     sent: u32,
     is_stopped: bool,
-    acks: Vec<Ack>,
+    pub(super) acks: Vec<Ack>,
     /// The call and return times of the requests that show a member to be in a working cluster (ns).
     served: BTreeMap<Member, Vec<(u64, u64)>>,
     /// When the operator last displaced each member that has not served since (ns).
@@ -56,6 +59,10 @@ pub(super) struct State {
     /// The members to which a change has timed out, and may still apply.
     pub(super) changing: Vec<Member>,
     pub(super) exposures: Vec<Exposure>,
+    /// When a member last may have got another history (ns).
+    pub(super) separated_ns: u64,
+    /// The members of a cluster that the operator has made beside the epoch's.
+    pub(super) successor: Option<Vec<(Member, String)>>,
 }
 
 impl Markers {
@@ -68,9 +75,9 @@ impl Markers {
         run.model().reserve_keys();
         let markers = Markers::of(run);
         for member in Member::all(run.spec.members) {
-            tokio::spawn(markers.clone().client(run.clone(), run.client_beside(HOST), member));
+            tokio::spawn(markers.clone().client(run.clone(), run.client_beside(INSPECTOR), member));
         }
-        tokio::spawn(epochs::advance(run.clone(), run.client_beside(HOST), markers.clone()));
+        tokio::spawn(epochs::advance(run.clone(), run.client_beside(INSPECTOR), markers.clone()));
         markers
     }
 
@@ -120,6 +127,8 @@ impl Markers {
     pub(super) fn make_whole(&self, run: &RunContext) {
         let mut state = self.state();
         state.doubtful.clear();
+        state.successor = None;
+        run.model().set_contested(false, run.now_ns());
         for member in state.changing.drain(..) {
             run.model().restore(member, Impairment::ChangingMembership, run.now_ns());
         }
@@ -128,7 +137,7 @@ impl Markers {
     fn served(&self, run: &RunContext, member: Member, call_ns: u64) {
         let (mut state, model, now_ns) = (self.state(), run.model(), run.environment.now_ns());
         state.served.entry(member).or_default().push((call_ns, now_ns));
-        let is_member = model.machine(member).is_member();
+        let is_member = model.machine(member).is_member() && !model.is_outside(member);
         if is_member && state.displaced.get(&member).is_some_and(|ns| *ns < call_ns) {
             state.displaced.remove(&member);
             model.restore(member, Impairment::Displaced, now_ns);
@@ -150,10 +159,27 @@ impl Markers {
         member: Member,
     ) -> Option<Ack> {
         let (call_ns, deadline_ns) = (client.now_ns(), run.spec.traffic.deadline_ns.max(SECOND));
-        let mut ack = Ack { number: 0, member, cluster: 0, entry: None, call_ns, return_ns: 0 };
-        if run.model().machine(member).role == Role::Arbiter {
-            ack.cluster =
-                client.member_list(member, true, deadline_ns).await.ok()?.header?.cluster_id;
+        let (model, inspector) = (run.model(), inspector_for(run, member));
+        let client = inspector.as_ref().unwrap_or(client);
+        let mut ack = Ack {
+            number: 0,
+            member,
+            cluster: 0,
+            is_inside: false,
+            entry: None,
+            call_ns,
+            return_ns: 0,
+        };
+        if model.machine(member).role == Role::Arbiter {
+            let list = client.member_list(member, true, deadline_ns).await.ok()?;
+            ack.cluster = list.header?.cluster_id;
+            // No other cluster with these ids and members can have a quorum beside the epoch's.
+            if model.is_outside(member)
+                && outsiders::proof(self, call_ns).is_some_and(|it| it.cluster == ack.cluster)
+                && list.members.len() == model.peer_urls().len()
+            {
+                outsiders::admit(run, member);
+            }
         } else {
             self.state().sent += 1;
             ack.number = self.state().sent;
@@ -164,8 +190,17 @@ impl Markers {
                 Box::pin(alarms::disarm_again(run, client, member, &error)).await;
             }
             let header = called.response()?.header()?;
-            let entry = run.model().epoch().zip(run.observer.index_of(header.revision));
-            ack = Ack { cluster: header.cluster_id, entry, return_ns: client.now_ns(), ..ack };
+            let epoch = model.epoch().filter(|_| !model.is_outside(member));
+            let entry = epoch.zip(run.observer.index_of(header.revision));
+            let (cluster, is_inside) = (header.cluster_id, epoch.is_some());
+            ack = Ack { cluster, is_inside, entry, return_ns: client.now_ns(), ..ack };
+            if model.is_outside(member)
+                && let Response::Txn(done) = called.response()?
+                && let Some(ResponseOp::Range(listed)) = done.responses.last()
+            {
+                let keys: Vec<_> = listed.kvs.iter().map(|it| it.key.clone()).collect();
+                outsiders::classify(run, self, &ack, &keys);
+            }
             self.state().acks.push(ack);
         }
         self.served(run, member, call_ns);
@@ -179,7 +214,7 @@ impl Markers {
             let is_served = if !machine.is_enabled || !run.environment.is_alive(member) {
                 false
             } else if machine.role != Role::Arbiter && stream.below(4) == 0 {
-                read(&client, member).await.is_some()
+                read(&client, member, READ_NS).await.is_some()
             } else {
                 self.write(&run, &client, member).await.is_some()
             };
@@ -189,9 +224,14 @@ impl Markers {
     }
 }
 
+/// Returns a client that reaches `member`, if the others do not.
+pub(super) fn inspector_for(run: &RunContext, member: Member) -> Option<Client> {
+    run.model().is_outside(member).then(|| run.client_beside(INSPECTOR))
+}
+
 /// Returns the markers that a linearizable read finds.
-pub(super) async fn read(client: &Client, member: Member) -> Option<Vec<Blob>> {
-    let called = client.beside().call(member, Request::Range(all_keys()), 2 * SECOND).await;
+pub(super) async fn read(client: &Client, member: Member, deadline_ns: u64) -> Option<Vec<Blob>> {
+    let called = client.beside().call(member, Request::Range(all_keys()), deadline_ns).await;
     let Response::Range(range) = called.response()? else { return None };
     Some(range.kvs.iter().map(|kv| kv.key.clone()).collect())
 }

@@ -8,6 +8,7 @@ use mettle_scenarios::time::SECOND;
 use mettle_world::host::{moved_peer_url, peer_url};
 use mettle_world::member::Member;
 
+use super::markers::inspector_for;
 use super::{Maintainer, RETRY_NS};
 use crate::action::operator::change::{Change, is_on};
 use crate::action::operator::membership::Progress;
@@ -142,7 +143,8 @@ impl Maintainer {
     /// Reloads the member list from the first running member that responds.
     async fn refresh(&self) {
         let running = self.run.cluster.running();
-        for at in self.model().members().into_iter().filter(|at| running.contains(at)) {
+        let is_asked = |at: &Member| running.contains(at) && !self.model().is_outside(*at);
+        for at in self.model().members().into_iter().filter(is_asked) {
             if let Some(listed) = list_at(&self.run, &self.operator.client, at).await {
                 return set_list(&self.run, &listed);
             }
@@ -164,6 +166,8 @@ pub(super) async fn list_at(
     client: &Client,
     at: Member,
 ) -> Option<BTreeMap<Member, Listed>> {
+    let inspector = inspector_for(run, at);
+    let client = inspector.as_ref().unwrap_or(client);
     let members = client.member_list(at, true, SECOND).await.ok()?.members;
     let listed = members.into_iter().filter_map(|mut member| {
         let machine = Member::all(run.spec.members).find(|it| is_on(&member, *it))?;

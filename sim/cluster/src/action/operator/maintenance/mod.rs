@@ -10,6 +10,7 @@ mod final_checks;
 mod force_new_cluster;
 pub(super) mod markers;
 mod members;
+mod outsiders;
 mod prediction;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -176,6 +177,11 @@ impl Maintainer {
         match action {
             M::Found { .. } => target = Target::Group(Group::All),
             M::AddMember { .. } => {
+                // The operator grows the cluster that it has restored or forced, and so gives up the old one.
+                let successor = self.markers.state().successor.take();
+                if let Some(cluster) = successor {
+                    self.move_to(&cluster, false);
+                }
                 (fitting, what) = (model.machines(|it| it.listed.is_none()), "free and undamaged");
                 fitting.retain(|it| run.budget.is_whole(*it));
                 if !matches!(target, Target::Group(Group::Member(_) | Group::Struck)) {
@@ -188,6 +194,9 @@ impl Maintainer {
             }
             M::SaveBackup { .. } | M::ForceNewCluster { .. } => {
                 fitting.retain(|it| model.machine(*it).role == Role::Data);
+                fitting.retain(|it| {
+                    !matches!(action, M::SaveBackup { offline: false }) || !model.is_outside(*it)
+                });
                 what = "a data member in service";
             }
             _ => {}
@@ -239,6 +248,7 @@ pub(crate) async fn conclude(run: &RunContext) -> Option<Convergence> {
     for member in run.model().members() {
         run.model().restore(member, Impairment::Displaced, maintainer.now_ns() + 5 * SECOND);
     }
+    run.model().set_contested(false, maintainer.now_ns());
     result
 }
 
