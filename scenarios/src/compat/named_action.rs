@@ -1,6 +1,7 @@
-//! Stores a [`NamedAction`] as a crash at a probe that no server has, such as `action:NAME 7 1..5 2,4`.
+//! Stores a [`NamedAction`] as a crash at a probe that no server has, such as `action:NAME 7 1..5 2,4`. Its steps
+//! follow a semicolon.
 
-use mettle_kinds::Declaration;
+use mettle_kinds::{Declaration, Step};
 
 use crate::fault::{Crash, Fault, NamedAction, ProcessFault};
 use crate::number::{Number, Spread};
@@ -13,32 +14,43 @@ impl<T: Value> Fault<T> {
     /// Returns the action that this fault stores, if it is not the variant that it seems to be.
     pub(crate) fn named_action(&self) -> Option<NamedAction<Number>> {
         let Fault::Process(ProcessFault::CrashAt { probe, .. }) = self else { return None };
-        let mut parts = probe.strip_prefix(PREFIX)?.split(' ');
+        let mut sections = probe.strip_prefix(PREFIX)?.split(';');
+        let mut parts = sections.next()?.split(' ');
         let declaration = Declaration::named(parts.next()?)?;
         let values: Vec<Number> = parts.map(decode).collect::<Option<_>>()?;
-        (values.len() == declaration.parameters.len())
-            .then_some(NamedAction { declaration, values })
+        let steps = match sections.next() {
+            Some(steps) => Some(
+                steps.split_whitespace().map(|it| declaration.step(it)).collect::<Option<_>>()?,
+            ),
+            None => None,
+        };
+        (values.len() == declaration.parameters.len()).then_some(NamedAction {
+            declaration,
+            values,
+            steps,
+        })
     }
 }
 
 impl From<NamedAction<Number>> for Fault<Draw> {
     fn from(action: NamedAction<Number>) -> Fault<Draw> {
-        store(action.declaration, action.values.iter().map(encode), Draw::exactly(0))
+        store(&action, encode, Draw::exactly(0))
     }
 }
 
 impl From<NamedAction<u64>> for Fault {
     fn from(action: NamedAction<u64>) -> Fault {
-        store(action.declaration, action.values.iter().map(u64::to_string), 0)
+        store(&action, u64::to_string, 0)
     }
 }
 
-fn store<T: Value>(
-    declaration: &Declaration,
-    values: impl Iterator<Item = String>,
-    zero: T,
-) -> Fault<T> {
-    let probe = values.fold(format!("{PREFIX}{}", declaration.name), |all, it| all + " " + &it);
+fn store<V, T: Value>(action: &NamedAction<V>, encode: fn(&V) -> String, zero: T) -> Fault<T> {
+    let append = |all: String, it: String| all + " " + &it;
+    let name = format!("{PREFIX}{}", action.declaration.name);
+    let mut probe = action.values.iter().map(encode).fold(name, append);
+    if let Some(steps) = &action.steps {
+        probe = steps.iter().map(Step::to_string).fold(probe + ";", append);
+    }
     ProcessFault::CrashAt { probe, by: Crash::Kill, down_ns: zero }.into()
 }
 

@@ -140,7 +140,9 @@ impl Kind {
             let default = if may_be_bare && is_bare { default } else { format!("\"{default}\"") };
             format!("{} = {default}", spec.key)
         };
-        self.parameters().into_iter().map(written).collect()
+        // No value stands for the default of a list.
+        let has_value = |spec: &KeySpec| !matches!(spec.form, Form::Texts(_));
+        self.parameters().into_iter().filter(has_value).map(written).collect()
     }
 }
 

@@ -1,6 +1,6 @@
 //! An action that has a declaration instead of a variant: reads its parameters, draws them, and converts them to JSON.
 
-use mettle_kinds::{Declaration, Domain, Parameter};
+use mettle_kinds::{Declaration, Domain, Parameter, STEPS_KEY, STEPS_MAX, Step};
 use serde::de::{Deserialize as _, Error as _};
 use serde_json::{Error, Map, Value as Json};
 
@@ -15,6 +15,8 @@ pub(crate) struct NamedAction<V> {
     pub(crate) declaration: &'static Declaration,
     /// One for each parameter. A time is in ns, a boolean is 0 or 1, and a choice is an index.
     pub(crate) values: Vec<V>,
+    /// `None` if the run draws them.
+    pub(crate) steps: Option<Vec<Step>>,
 }
 
 impl NamedAction<Number> {
@@ -23,7 +25,9 @@ impl NamedAction<Number> {
         keys: &mut Keys<'_>,
     ) -> Result<Self, LoadError> {
         let values = declaration.parameters.iter().map(|parameter| read(parameter, keys));
-        Ok(NamedAction { declaration, values: values.collect::<Result<_, _>>()? })
+        let values = values.collect::<Result<_, _>>()?;
+        let steps = if declaration.steps.is_empty() { None } else { keys.steps(declaration)? };
+        Ok(NamedAction { declaration, values, steps })
     }
 
     /// Picks the values. Times are drawn from `random`, and each number from its key's own stream in `keyed`.
@@ -36,7 +40,11 @@ impl NamedAction<Number> {
             Domain::Time { .. } => random.between(value.least(), value.most()),
             _ => value.draw(parameter.key, keyed),
         });
-        NamedAction { declaration: self.declaration, values: values.collect() }
+        NamedAction {
+            declaration: self.declaration,
+            values: values.collect(),
+            steps: self.steps.clone(),
+        }
     }
 
     /// Returns the JSON fields of a plan's action, whose values are fixed.
@@ -49,7 +57,11 @@ impl NamedAction<Number> {
             };
             (parameter.field(), value)
         });
-        [("kind".to_owned(), self.declaration.name.into())].into_iter().chain(fields).collect()
+        let steps = self.steps.iter().map(|steps| {
+            (STEPS_KEY.to_owned(), steps.iter().map(Step::to_string).collect::<Json>())
+        });
+        let kind = ("kind".to_owned(), self.declaration.name.into());
+        [kind].into_iter().chain(fields).chain(steps).collect()
     }
 
     fn arguments(&self) -> impl Iterator<Item = (&Parameter, &Number)> {
@@ -66,9 +78,11 @@ impl NamedAction<u64> {
         fields.remove("kind");
         let values = declaration.parameters.iter().map(|it| parse(it, fields.remove(&it.field())));
         let values = values.collect::<Result<_, _>>()?;
+        let steps = if declaration.steps.is_empty() { None } else { fields.remove(STEPS_KEY) };
+        let steps = steps.map(|json| parse_steps(declaration, json)).transpose()?;
         match fields.keys().next() {
             Some(key) => Err(Error::custom(format_args!("unknown field `{key}`"))),
-            None => Ok(NamedAction { declaration, values }),
+            None => Ok(NamedAction { declaration, values, steps }),
         }
     }
 }
@@ -90,6 +104,17 @@ fn read(parameter: &Parameter, keys: &mut Keys<'_>) -> Result<Number, LoadError>
             Number::One(keys.word(key, &indexed, 0)?)
         }
     })
+}
+
+fn parse_steps(declaration: &'static Declaration, json: Json) -> Result<Vec<Step>, Error> {
+    let steps = Vec::<String>::deserialize(json)?;
+    if steps.len() > STEPS_MAX {
+        return Err(Error::custom(format_args!(
+            "`{STEPS_KEY}` has more than {STEPS_MAX} elements"
+        )));
+    }
+    let unknown = |text: &str| Error::unknown_variant(text, declaration.steps);
+    steps.iter().map(|text| declaration.step(text).ok_or_else(|| unknown(text))).collect()
 }
 
 /// A plan that was stored before the parameter existed gets the default, or the low end of its range.

@@ -2,6 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use mettle_kinds::{Declaration, STEPS_KEY, STEPS_MAX, Step};
+
 use super::{Form, KeySpec, Section};
 use crate::error::LoadError;
 use crate::number::{Number, Spread};
@@ -309,6 +311,22 @@ impl<'s> Keys<'s> {
             }
         })?;
         Ok(read.unwrap_or_default())
+    }
+
+    /// Reads the steps of an action, if the table lists them.
+    pub(crate) fn steps(&mut self, of: &Declaration) -> Result<Option<Vec<Step>>, LoadError> {
+        let spec = KeySpec::of(STEPS_KEY, Form::Texts(Vec::new())).with_default("drawn".to_owned());
+        self.ask(spec, |section| {
+            let Some(texts) = section.strings(STEPS_KEY)? else { return Ok(None) };
+            if texts.len() > STEPS_MAX {
+                let reason = format!("`{STEPS_KEY}` has more than {STEPS_MAX} elements");
+                return Err(section.complain(STEPS_KEY, reason).remedy("list fewer steps").into());
+            }
+            let steps = texts.iter().map(|text| {
+                of.step(text.value).ok_or_else(|| section.unknown_word("step", text, of.steps))
+            });
+            steps.collect::<Result<_, _>>().map(Some)
+        })
     }
 
     /// Reads the name of a probe. The key is required.

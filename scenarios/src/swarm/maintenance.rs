@@ -1,6 +1,6 @@
 //! Maintenance actions in a swarm: the initial cluster size, and the steps that typically follow each action.
 
-use mettle_kinds::released::RECOVERY_DRILL;
+use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL};
 
 use super::fault_rules::rule;
 use super::{Feature, Swarm, draw};
@@ -23,7 +23,7 @@ impl Swarm {
     pub fn drill(&self, sources: &impl Sources) -> Option<FaultRule> {
         let is_drawn =
             self.adds(Feature::Drill, sources) && !self.without.iter().any(|it| it == DRILL);
-        let drill = NamedAction { declaration: &RECOVERY_DRILL, values: Vec::new() };
+        let drill = NamedAction { declaration: &RECOVERY_DRILL, values: Vec::new(), steps: None };
         is_drawn.then(|| step(drill.into(), Group::Any, Draw::exactly(0)))
     }
 
@@ -52,7 +52,7 @@ impl Swarm {
         let kinds = || {
             fault::all().map(|(_, kind)| kind).filter(|it| {
                 Maintenance::has_word(it.word)
-                    && ![FOUND, DRILL].contains(&it.word)
+                    && ![FOUND, DRILL, EPILOGUE.name].contains(&it.word)
                     && allows(it.word)
             })
         };

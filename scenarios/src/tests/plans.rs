@@ -414,3 +414,23 @@ fn an_unknown_key_of_a_setting_or_fault_is_refused() {
         assert!(error.to_string().contains(says), "{error}");
     }
 }
+
+#[test]
+fn listed_steps_survive_a_plan_and_unknown_ones_are_rejected() {
+    use serde_json::{from_value, json};
+
+    use crate::fault::Fault;
+
+    let kind = "recovery_drill";
+    let drill = |steps| json!({ "kind": kind, "steps": steps });
+    for fields in [json!({ "kind": kind }), drill(json!([])), drill(json!(["grow", "force@7"]))] {
+        assert_eq!(json!(from_value::<Fault>(fields.clone()).unwrap()), fields);
+    }
+    for steps in [json!(["proxy_traffic"]), json!(["force@100001"]), json!(vec!["grow"; 101])] {
+        assert!(from_value::<Fault>(drill(steps)).is_err());
+    }
+    let text =
+        "title = 't'\nwhy = 'w'\n[cluster]\n[[fault]]\nkind = 'epilogue'\nsteps = ['proxy_trafic']";
+    let error = crate::parse("x", "x", text, &[]).unwrap_err().to_string();
+    assert!(error.contains("did you mean `proxy_traffic`?"), "{error}");
+}

@@ -17,6 +17,8 @@ pub struct Declaration {
     pub effect: &'static str,
     /// The keys of its `[[fault]]` table, beside the target and the schedule.
     pub parameters: &'static [Parameter],
+    /// The names of its [steps](crate::Step). If there are any, the key `steps` can list those to run.
+    pub steps: &'static [&'static str],
     /// The constraints on the target.
     pub targets: Targets,
     /// The default for `target`.
@@ -49,6 +51,7 @@ impl Declaration {
         about: "",
         effect: "",
         parameters: &[],
+        steps: &[],
         targets: ANY_RUNNING,
         default_target: Group::Any,
         duration_ns: None,

@@ -16,6 +16,7 @@ mod need;
 mod parameter;
 mod registry;
 pub mod released;
+mod step;
 
 pub use declaration::{ANY_RUNNING, Declaration, Family, Targets};
 pub use group::{Group, UnknownGroup};
@@ -24,3 +25,4 @@ pub use inventory::submit;
 pub use need::{Need, Requirement, UNDOCUMENTED};
 pub use parameter::{Domain, Parameter};
 pub use registry::{Declared, declared};
+pub use step::{STEPS_KEY, STEPS_MAX, Step};

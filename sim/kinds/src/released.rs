@@ -98,8 +98,21 @@ pub static RECOVERY_DRILL: Declaration = Declaration {
     name: "recovery_drill",
     family: Family::Maintenance,
     about: "After the run, takes a cluster on spare machines through random incidents and the manual's remedies. Each \
-            member must serve, wait or be refused exactly as the manual says. The target has no effect.",
+            member must serve, wait or be refused exactly as the manual says. `steps` lists the incidents, instead \
+            of drawing them. The target has no effect.",
     effect: "the drill ran",
+    steps: &[
+        "grow",
+        "damage",
+        "restore",
+        "force",
+        "add",
+        "remove",
+        "relocate",
+        "separate",
+        "roll_back",
+        "misplace",
+    ],
     targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
     impact: FaultImpact::Nothing,
     requires: Requirement::BUILT_IN_SERVER,
@@ -107,7 +120,39 @@ pub static RECOVERY_DRILL: Declaration = Declaration {
     ..Declaration::DEFAULTS
 };
 
-pub(crate) static ALL: [&Declaration; 7] = [
+/// `epilogue`.
+pub static EPILOGUE: Declaration = Declaration {
+    name: "epilogue",
+    family: Family::Maintenance,
+    about: "Makes the epilogue run the tests in `steps`, instead of those that the seed draws. The target and the time \
+            have no effect.",
+    effect: "the epilogue ran",
+    steps: &[
+        "member_visitors",
+        "unread_response",
+        "proxy_traffic",
+        "proxy_failures",
+        "proxy_outage",
+        "proxy_slow_clients",
+        "proxy_visitors",
+        "proxy_permissions",
+        "client_login",
+        "client_retries",
+        "client_cache",
+        "client_work_queue",
+        "client_election",
+    ],
+    targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
+    impact: FaultImpact::Nothing,
+    requires: Requirement::BUILT_IN_SERVER,
+    only_simulated: Some("a run with real processes has no epilogue"),
+    ..Declaration::DEFAULTS
+};
+
+/// The fault id of the epilogue's tests and of the faults that they inject, whether or not the plan has an [`EPILOGUE`].
+pub const EPILOGUE_ID: u32 = u32::MAX - 2;
+
+pub(crate) static ALL: [&Declaration; 8] = [
     &FREEZE_THREAD,
     &SUSPEND_UNEVENLY,
     &WRITE_BURST,
@@ -115,4 +160,5 @@ pub(crate) static ALL: [&Declaration; 7] = [
     &REQUEST_BURST,
     &SWAP_SERVER,
     &RECOVERY_DRILL,
+    &EPILOGUE,
 ];

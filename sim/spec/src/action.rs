@@ -1,6 +1,6 @@
 //! The actions of a run: what each does, to which members, and when.
 
-use mettle_kinds::{Declaration, Parameter};
+use mettle_kinds::{Declaration, Parameter, STEPS_KEY, Step};
 use mettle_scenarios::fault::{self, ClientFault, Fault, Kind, Start, Target, Trigger};
 use serde_json::{Map, Value};
 
@@ -30,6 +30,12 @@ impl PlannedAction {
     /// Returns the trigger that the action waits for, if any.
     pub fn trigger(&self) -> Option<&Trigger> {
         self.start.as_ref()?.after.as_ref()
+    }
+
+    /// Returns the steps that the plan lists, or `None` if the run draws them.
+    pub fn steps(&self) -> Option<Vec<Step>> {
+        let Action::Named(declaration, Arguments(fields)) = &self.action else { return None };
+        fields.get(STEPS_KEY)?.as_array()?.iter().map(|it| declaration.step(it.as_str()?)).collect()
     }
 
     /// Returns the values of the parameters. Panics unless the action has a declaration.

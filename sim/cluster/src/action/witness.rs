@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use mettle_kinds::released::RECOVERY_DRILL;
+use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL};
 use mettle_scenarios::fault::{DiskFault, Fault, ImageFault, ProcessFault};
 use mettle_spec::PlannedAction;
 #[cfg(madsim)]
@@ -69,8 +69,8 @@ fn may_interfere(actions: &[PlannedAction], this: u32, time: Range<u64>) -> bool
         );
         other.id != this
             && !is_harmless
-            // A drill follows the run.
-            && other.action.name() != RECOVERY_DRILL.name
+            // These follow the history.
+            && ![RECOVERY_DRILL.name, EPILOGUE.name].contains(&other.action.name())
             && other.at_ns < time.end
             && time.start <= latest_ns + other.duration_ns
     })

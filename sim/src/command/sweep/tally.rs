@@ -187,6 +187,8 @@ impl Tally {
     fn never_fired(&self) -> Vec<&'static str> {
         let kinds = fault::all().map(|(_, kind)| kind);
         let kinds = kinds.filter(|kind| !Requirement::from(*kind).is_executable());
+        // The epilogue runs without this action.
+        let kinds = kinds.filter(|kind| kind.word != mettle_kinds::released::EPILOGUE.name);
         let has_fired = |name: &str| self.faults.get(name).is_some_and(|it| it.fired > 0);
         kinds.map(|kind| kind.word).filter(|name| !has_fired(name)).collect()
     }
