@@ -174,4 +174,8 @@ pub enum Topic {
     Exempt,
     /// What a power loss took.
     Disk,
+    /// A step of a recovery drill or of the epilogue.
+    Step,
+    /// A request or a response after the end of the history.
+    Call,
 }

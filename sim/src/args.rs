@@ -14,6 +14,9 @@ pub(crate) use real::RealArgs;
 pub(crate) use seeds::Seeds;
 pub(crate) use sweep::{MergeArgs, SweepArgs};
 
+use crate::host::{ClientNumber, Host};
+use crate::member::Member;
+
 /// Arguments of `run`
 #[derive(Args, Debug)]
 pub(crate) struct RunArgs {
@@ -263,9 +266,9 @@ pub(crate) struct LookArgs {
     /// List events up to this simulated time
     #[arg(long, value_name = "TIME", value_parser = moment)]
     pub(crate) to: Option<u64>,
-    /// List only this member's events and cluster-wide events; when stopping, show only this member
+    /// List only the events of this member (m2), proxy or cache (cache1), and cluster-wide ones; when stopping, show only this member
     #[arg(long, value_name = "MEMBER", value_parser = member)]
-    pub(crate) member: Option<u8>,
+    pub(crate) member: Option<Host>,
     /// List only events of these topics; net includes the bytes sent
     #[arg(long, value_name = "TOPIC,…", value_delimiter = ',', value_parser = TOPICS)]
     pub(crate) only: Vec<String>,
@@ -345,9 +348,11 @@ fn moment(text: &str) -> Result<u64, String> {
 }
 
 /// Parses a member name such as `m2` into its number.
-fn member(text: &str) -> Result<u8, String> {
-    let number = text.strip_prefix('m').and_then(|number| number.parse().ok());
-    number.filter(|number| *number > 0).ok_or_else(|| "expected a member, such as m2".to_owned())
+fn member(text: &str) -> Result<Host, String> {
+    let members = Member::all(u8::MAX.into()).map(Host::Member);
+    let clients = (0..10).map(ClientNumber::with_cache).chain([ClientNumber::PROXY]);
+    let found = members.chain(clients.map(Host::Client)).find(|it| it.to_string() == text);
+    found.ok_or_else(|| "expected a member such as m2, a cache such as cache1, or proxy".to_owned())
 }
 
 /// Converts a check's id or long name to the name that verdicts use.
@@ -365,7 +370,8 @@ mod tests {
         assert_eq!(moment("12.345678901s"), Ok(12_345_678_901));
         assert_eq!((moment("5.4"), moment("870 ms")), (Ok(5_400_000_000), Ok(870_000_000)));
         assert!(["-1s", "soon", "s", "NaN"].iter().all(|text| moment(text).is_err()));
-        assert_eq!(member("m2"), Ok(2));
+        assert_eq!(member("m2"), Ok(Host::Member(Member::new(2))));
+        assert_eq!(member("proxy"), Ok(Host::Client(ClientNumber::PROXY)));
         assert!(["2", "m0", "m300"].iter().all(|text| member(text).is_err()));
     }
 }

@@ -13,10 +13,11 @@ use mettle_checker::display::row::Row;
 use mettle_checker::history::History;
 use mettle_page::scene::Scene;
 use mettle_scenarios::Plan;
+use mettle_scenarios::time::MILLISECOND;
 use serde::Serialize;
 
 use crate::commands::Commands;
-use crate::timeline::{Annotation, Timeline};
+use crate::timeline::{Annotation, Timeline, Topic};
 use crate::verdict::Verdict;
 
 /// A kind of result that a later command can add to an existing page.
@@ -50,6 +51,18 @@ pub fn annotated_page(
 ) -> String {
     let mut page = data::collect(plan, history, verdict, timeline, commands);
     page.run["annotations"] = serde_json::json!(annotations);
+    let after_history =
+        annotations.iter().filter(|it| matches!(it.topic, Topic::Step | Topic::Call));
+    // Only the verdict has the steps and calls that led to a finding after the history.
+    if let (Some(first), Some(earliest)) = (verdict.findings.first(), verdict.course.first())
+        && let Some(at_ns) = first.at_ns
+        && after_history.map(|it| it.from_ns).any(|it| it == earliest.at_ns)
+    {
+        let margin_ns = at_ns.saturating_sub(earliest.at_ns) / 10 + MILLISECOND;
+        let focus_ns = earliest.at_ns.saturating_sub(margin_ns)..at_ns + margin_ns;
+        page.run["focus_ns"] = serde_json::json!(focus_ns);
+        page.run["courses"][&first.checker] = serde_json::json!(verdict.course);
+    }
     page.render()
 }
 

@@ -145,3 +145,18 @@ fn annotations_and_unchecked_periods_reach_the_page() {
     assert_eq!(run["not_checked"][0], verdict.notes[0].reason);
     assert_eq!(run["notes"], serde_json::json!([]));
 }
+
+#[test]
+fn the_page_opens_on_the_calls_before_a_finding_after_the_history() {
+    let (mut verdict, words) = (broken().verdict, "tester→proxy call 1 Watch".to_owned());
+    verdict.findings[0].at_ns = Some(30_000_000);
+    let call =
+        super::Annotation::new(super::Topic::Call, None, 20_000_000..20_000_000, words.clone());
+    verdict.course =
+        vec![crate::verdict::TimelineEvent { at_ns: call.from_ns, words, record: None }];
+    let (timeline, commands) = (Timeline::default(), Commands::default());
+    let page = super::annotated_page(&plan(), &history(), &verdict, &timeline, &commands, &[call]);
+    let run = &data(&page)["run"];
+    assert_eq!(run["focus_ns"], serde_json::json!({ "start": 18_000_000, "end": 32_000_000 }));
+    assert_eq!(run["courses"][&verdict.findings[0].checker][0]["words"], verdict.course[0].words);
+}

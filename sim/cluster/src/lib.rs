@@ -24,6 +24,8 @@ pub mod outcome;
 pub mod phase;
 pub mod run;
 pub mod sabotage;
+mod show;
 pub mod target;
+mod transcript;
 pub mod verdict;
 mod workload;

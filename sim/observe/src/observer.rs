@@ -85,6 +85,8 @@ struct State {
     members: BTreeMap<NodeId, Member>,
     /// The processes on spare machines, and when each last logged why it waits (ns).
     spares: BTreeMap<NodeId, (Member, Option<u64>)>,
+    /// Their ids and statuses. Unlike those of the cluster, even the ids are known only in traced runs.
+    spare_standings: StatusTracker,
     traps: Vec<Trap>,
     waits: Waits,
     histories: BTreeMap<Member, MemberHistory>,
@@ -358,7 +360,7 @@ impl Hook for Observer {
     }
 
     fn talk(&self, talk: &RaftEvent<'_>) {
-        let Some(member) = self.current_member() else { return };
+        let Some(member) = self.current_member() else { return self.spare_event(talk) };
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
         if let RaftEvent::Tick(own) = talk {
@@ -414,7 +416,7 @@ impl Hook for Observer {
     }
 
     fn said(&self, said: &TracedMessage<'_>) {
-        let Some(member) = self.current_member() else { return };
+        let Some(member) = self.current_member() else { return self.spare_message(said) };
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
         if let Some(peer) = state.standings.member(said.peer) {
@@ -433,7 +435,7 @@ impl Hook for Observer {
     }
 
     fn stands(&self, standing: MemberStatus) {
-        let Some(member) = self.current_member() else { return };
+        let Some(member) = self.current_member() else { return self.spare_status(standing) };
         self.report_status(member, standing);
     }
 }

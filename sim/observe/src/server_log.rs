@@ -125,7 +125,8 @@ where
     let extensions = span.extensions();
     let fields = extensions.get::<FormattedFields<N>>()?;
     let (_, name) = fields.split_once("name=\"")?;
-    Some(name.split('"').next()?.to_owned())
+    // A client's process has the number of its node after a dot.
+    Some(name.split(['"', '.']).next()?.to_owned())
 }
 
 #[cfg(test)]

@@ -2,6 +2,8 @@
 //!
 //! It can also list events, or stop at a given point and print the state of every member and client.
 
+use std::sync::OnceLock;
+
 use mettle_reports::verdict::Verdict;
 use mettle_server::probe::NAMES;
 
@@ -11,7 +13,7 @@ use super::{recorded, repro, stop_point};
 use crate::args::{LookArgs, ReplayArgs, StopArgs};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
-use crate::member::Member;
+use crate::host::Host;
 use crate::parent::{self, Program, RunEnd, RunJob};
 use crate::trace::{InspectOptions, Stop, Topic, Window};
 
@@ -19,6 +21,9 @@ use crate::trace::{InspectOptions, Stop, Topic, Window};
 const LOG: &str = "mettle_server=info";
 
 const SAME: &str = "same hash and same verdict as recorded";
+
+/// The name of the proxy or cache that `--member` selects. The child can filter only by member.
+static CLIENT: OnceLock<String> = OnceLock::new();
 
 /// Replays the run of a report.
 pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessError> {
@@ -29,7 +34,7 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
     let recorded = recorded::verdict(folder)?;
     let repro = repro::replay(folder);
     let stop = stop(args, &recorded)?;
-    let of = args.look.member.filter(|_| stop.is_some()).map(Member::new);
+    let of = args.look.member.filter(|_| stop.is_some()).and_then(Host::member);
     let look = InspectOptions { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
     let mut job = RunJob::by(program, plan);
     job.log = args.log.filter();
@@ -44,7 +49,14 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
     }
     if let Some(window) = &look.list {
         // The listing is the requested output, so it goes to stdout unless that is reserved for JSON.
-        job.forward.stderr = Some(if args.json { warn } else { |it| Console::new(false).text(it) });
+        job.forward.stderr = Some(if args.json {
+            |line| selected(line).into_iter().for_each(warn)
+        } else {
+            |line| selected(line).into_iter().for_each(|it| Console::new(false).text(it))
+        });
+        if let Some(Host::Client(number)) = args.look.member {
+            CLIENT.get_or_init(|| number.to_string());
+        }
         let has_log = window.only.is_empty() || window.only.contains(&Topic::Log);
         job.log = job.log.or_else(|| has_log.then(|| LOG.to_owned()));
     }
@@ -72,6 +84,16 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
     Ok(verdict.verdict.exit_code())
 }
 
+fn selected(line: &str) -> Option<&str> {
+    CLIENT.get().is_none_or(|name| concerns(line, name)).then_some(line)
+}
+
+/// Returns whether a line of the listing names a client's host, or is a fault of the whole cluster.
+fn concerns(line: &str, name: &str) -> bool {
+    let is_general = line.split_whitespace().skip(1).take(2).eq(["-", "fault"]);
+    is_general || line.split([' ', '→', '←', ':', '-']).any(|word| word == name)
+}
+
 /// Returns the filter for the event listing, if one was requested. If the replay `stops`, `--member` alone is no
 /// request.
 fn window(args: &LookArgs, stops: bool) -> Option<Window> {
@@ -80,7 +102,7 @@ fn window(args: &LookArgs, stops: bool) -> Option<Window> {
     (is_asked || member.is_some() && !stops).then(|| Window {
         from_ns: from.unwrap_or(0),
         to_ns: to.unwrap_or(u64::MAX),
-        member: member.map(Member::new),
+        member: member.and_then(Host::member),
         only: only.iter().filter_map(|word| word.parse().ok()).collect(),
     })
 }
@@ -105,12 +127,26 @@ fn stop(args: &ReplayArgs, recorded: &Verdict) -> Result<Option<Stop>, HarnessEr
 mod tests {
     use super::*;
     use crate::args::TOPICS;
+    use crate::member::Member;
+
+    #[test]
+    fn a_client_is_selected_by_its_name() {
+        let lines = [
+            "  1.000000 -   rpc   c3→cache1 #7 get a",
+            "  1.000000 cache1 log   INFO  cache loaded",
+            "  1.000000 -   fault 1000 kill begins: m1",
+            "  1.000000 -   rpc   c4→cache10 #8 get a",
+            "  1.000000 m1  raft  commits 4",
+        ];
+        assert_eq!(lines.map(|it| concerns(it, "cache1")), [true, true, true, false, false]);
+    }
 
     #[test]
     fn every_topic_can_be_named() {
         assert_eq!(TOPICS, Topic::ALL.map(Topic::word));
         let only = vec!["raft".to_owned(), "log".to_owned()];
-        let look = LookArgs { from: Some(5), to: None, member: Some(2), only };
+        let look =
+            LookArgs { from: Some(5), to: None, member: Some(Host::Member(Member::new(2))), only };
         let window = window(&look, true).unwrap();
         assert!(window.shows(5, Some(Member::new(2)), Topic::Log));
         assert!(!window.shows(4, Some(Member::new(2)), Topic::Log));
@@ -120,7 +156,12 @@ mod tests {
 
     #[test]
     fn a_member_is_listed_or_shown_where_the_run_stops() {
-        let look = LookArgs { from: None, to: None, member: Some(1), only: Vec::new() };
+        let look = LookArgs {
+            from: None,
+            to: None,
+            member: Some(Host::Member(Member::first())),
+            only: Vec::new(),
+        };
         assert!(window(&look, false).is_some() && window(&look, true).is_none());
     }
 }

@@ -123,7 +123,20 @@ impl ClientNumber {
 
 impl fmt::Display for ClientNumber {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "c{}", self.0)
+        let cache = self.0.checked_sub(ClientNumber::FIRST_WITH_CACHE).filter(|it| *it < 10);
+        let auxiliary = self.0.checked_sub(ClientNumber::FIRST_OF_CROWD);
+        match (*self, cache, auxiliary) {
+            (_, Some(cache), _) => write!(f, "cache{}", cache + 1),
+            // The epilogue's proxy starts only after the run's has ended.
+            (ClientNumber::PROXY, ..) | (.., Some(58)) => f.write_str("proxy"),
+            // The cache that returns after an epoch has ended.
+            (.., Some(52)) => f.write_str("cache"),
+            // The other hosts of the epilogue.
+            (.., Some(56)) => f.write_str("relay"),
+            (.., Some(57)) => f.write_str("tester"),
+            (.., Some(59)) => f.write_str("visitor"),
+            _ => write!(f, "c{}", self.0),
+        }
     }
 }
 
@@ -241,6 +254,13 @@ mod tests {
             255,
             "up to 99 clients must fit in the first 255 numbers"
         );
+    }
+
+    #[test]
+    fn the_proxy_and_the_caches_have_names() {
+        let [first, last] = [0, 9].map(ClientNumber::with_cache);
+        let names = [ClientNumber::PROXY, first, last, ClientNumber::traffic(100)];
+        assert_eq!(names.map(|it| it.to_string()), ["proxy", "cache1", "cache10", "c356"]);
     }
 
     #[test]

@@ -7,6 +7,8 @@ const TOPICS = {
   login: { name: "logins", colour: "client", recent: 1, checks: "auth." },
   request: { name: "requests", colour: "ok", recent: 2, checks: "auth." },
   lock: { name: "locks", colour: "watch", recent: 2, checks: "lock." },
+  step: { name: "steps", colour: "operator", recent: 0 },
+  call: { name: "calls", colour: "client", recent: 0 },
   disk: { name: "lost data", colour: "process", recent: 0 },
 };
 const TRACKS_MAX = 4, TRACK_HEIGHT = 18;

@@ -98,7 +98,7 @@ function drawAxis() {
   }
 }
 
-/** Shades the convergence phase, which follows the workload. */
+/** Shades the phases that follow the workload. */
 function drawPhases() {
   if (run.traffic_end_ns === null || run.traffic_end_ns >= RUN.end || axis !== "time") return;
   const x = toX(run.traffic_end_ns);
@@ -107,7 +107,7 @@ function drawPhases() {
   pen.fillStyle = ink.leader;
   pen.fillRect(x, rows.axis.h, view.width - x, rows.bottom - rows.axis.h);
   pen.globalAlpha = 1;
-  const left = Math.max(x, GUTTER), words = "convergence phase";
+  const left = Math.max(x, GUTTER), words = "after the traffic";
   if (rows.phase && view.width - left > pen.measureText(words).width + 12) {
     label(words, left, view.width, rows.phase.y + rows.phase.h / 2, ink.leader);
   }
@@ -149,6 +149,7 @@ function drawFault(fault) {
 }
 
 function drawMember(member, at) {
+  if (!member.isUsed) return;
   const row = rows.members[at], middle = row.y + row.h / 2;
   pen.fillStyle = ink.faint;
   box(GUTTER, row.y, toX(RUN.end) - GUTTER, row.h); pen.fill();
@@ -386,7 +387,7 @@ function drawNames() {
   if (rows.faults.length) text("faults", right, rows.faults[0].y + 9, ink.quiet, "right");
   rows.topics.forEach((row, at) => text(topicRows[at].name, right, row.y + 9, ink.quiet, "right"));
   pen.font = "600 " + FONT;
-  rows.members.forEach((row, at) => text("m" + members[at].number, right, row.y + row.h / 2, ink.ink, "right"));
+  rows.members.forEach((row, at) => row.h && text("m" + members[at].number, right, row.y + row.h / 2, ink.ink, "right"));
   pen.font = FONT;
   lanes.forEach((lane, at) => {
     const row = rows.lanes[at];

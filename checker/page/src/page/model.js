@@ -69,8 +69,9 @@ const annotations = run.annotations.map(({ from_ns: start, to_ns: end, ...note }
   .sort((a, b) => a.start - b.start);
 const ofTopic = (topic) => annotations.filter((note) => note.topic === topic);
 // Machines that join later have higher numbers than the plan's members.
-const machines = run.roles.reduce((most, { member }) => Math.max(most, member), RUN.members);
-const members = Array.from({ length: machines }, (_, at) => ({ number: at + 1, was: [], steps: [], down: [], stops: [] }));
+const joined = new Set([...run.roles, ...ofTopic("stopped")].map(({ member }) => member));
+const members = Array.from({ length: Math.max(RUN.members, ...joined) }, (_, at) => ({ number: at + 1,
+  isUsed: at < RUN.members || joined.has(at + 1), was: [], steps: [], down: [], stops: [] }));
 const named = (target) => [...target.split(/[|>]/)[0].matchAll(/\bm(\d+)\b/g)].map((match) => Number(match[1]));
 for (const fault of faults) {
   if (fault.meanwhile === "running") continue;

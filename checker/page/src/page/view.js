@@ -28,7 +28,7 @@ function layout() {
   rows.phase = time && run.traffic_end_ns !== null && run.traffic_end_ns < RUN.end ? put(15) : null;
   rows.faults = time ? Array.from({ length: pack() }, () => put(18, 3)) : [];
   y += rows.faults.length ? 9 : 0;
-  rows.members = time ? members.map(() => put(run.roles.length ? 26 : 20, view.spread ? 44 : run.progress.length ? 16 : 4)) : [];
+  rows.members = time ? members.map(({ isUsed }) => !isUsed ? put(0) : put(run.roles.length ? 26 : 20, view.spread ? 44 : run.progress.length ? 16 : 4)) : [];
   rows.topics = time ? topicRows.map(({ tracks }) => put(tracks.length * TRACK_HEIGHT, 4)) : [];
   y += rows.members.length ? 9 : 0;
   const height = Math.max(3, Math.min(24, Math.floor(1600 / lanes.length)));

@@ -17,7 +17,7 @@ use mettle_client::{
 use mettle_observe::model::{Model, Role};
 use mettle_platform::transport::{Channel, Settings};
 use mettle_spec::RunSpec;
-use mettle_world::host::{CLIENT_PORT, Host};
+use mettle_world::host::{CLIENT_PORT, ClientNumber, Host};
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
 use tonic::{Code, Status};
@@ -107,6 +107,7 @@ impl Drop for Watching<'_> {
 #[derive(Clone)]
 pub(crate) struct CacheClient {
     env: ClientEnv,
+    host: ClientNumber,
     recorder: Recorder,
     process: u64,
     client: Client,
@@ -114,13 +115,19 @@ pub(crate) struct CacheClient {
 }
 
 impl CacheClient {
-    pub(crate) fn new(env: ClientEnv, recorder: Recorder, client: Client, cache: Cache) -> Self {
-        CacheClient { process: recorder.indirect_process(), env, recorder, client, cache }
+    pub(crate) fn new(
+        env: ClientEnv,
+        host: ClientNumber,
+        recorder: Recorder,
+        client: Client,
+        cache: Cache,
+    ) -> Self {
+        CacheClient { process: recorder.cache_process(host), env, host, recorder, client, cache }
     }
 
     /// Returns another process with the same client and cache.
     pub(crate) fn beside(&self) -> CacheClient {
-        CacheClient { process: self.recorder.indirect_process(), ..self.clone() }
+        CacheClient { process: self.recorder.cache_process(self.host), ..self.clone() }
     }
 
     /// Lists `range`, or else the cached range.
@@ -227,7 +234,7 @@ impl CacheClient {
         let ending = match result {
             Ok(response) => CallResult::Answered(response),
             Err(error @ Error::OutcomeUnknown(_)) => {
-                self.process = self.recorder.indirect_process();
+                self.process = self.recorder.cache_process(self.host);
                 CallResult::Refused(described(error))
             }
             // Policy changes can overtake every attempt. As for a direct client, that is a response and no outage.

@@ -51,7 +51,7 @@ impl Client {
 
     /// Returns a route to the JSON gateway on the connection that has this host's certificate.
     pub(crate) fn json_on_client_port(&self, member: Member) -> Converted {
-        Converted(self.channels[&member].clone(), Transport::Json(Dialect::default()), None)
+        Converted(self.channels[&member].clone(), Transport::Json(Dialect::default()), None, None)
     }
 
     fn account(&self, takes_certificate: bool) -> Option<&Account> {

@@ -76,6 +76,7 @@ pub use self::{
 use crate::client::recorder::{CallResult, Count};
 use crate::generator::CallTimeout;
 use crate::target::Capabilities;
+use crate::transcript::Connection;
 pub use connection::notices_silence_ns;
 pub(crate) use credentials::Credentials;
 pub(crate) use from_wire::key_value;
@@ -134,6 +135,8 @@ pub struct Client {
     /// The channel to the proxy, if the calls and watches in the history go through it.
     proxy: Option<Channel>,
     credentials: Credentials,
+    /// The members whose calls go into the transcript.
+    transcribed: BTreeMap<Member, Connection>,
     /// Why the server last cancelled a watcher of this client.
     pub(crate) cancel_reason: String,
 }
@@ -159,6 +162,7 @@ impl Client {
             model: None,
             proxy: None,
             credentials: Credentials::Root,
+            transcribed: BTreeMap::new(),
             cancel_reason: String::new(),
         }
     }
@@ -220,23 +224,10 @@ impl Client {
             proxy: self.proxy.clone(),
             model: self.model.clone(),
             credentials: self.credentials.clone(),
+            transcribed: self.transcribed.clone(),
             cancel_reason: String::new(),
             ..*self
         }
-    }
-
-    /// Opens a new channel to a member outside the run's cluster.
-    #[cfg(madsim)]
-    pub(crate) fn connect(&mut self, member: Member) {
-        let ClientEnv { net, clock, .. } = self.place.clone();
-        let to = SocketAddr::new(Host::Member(member).ip(), CLIENT_PORT);
-        let settings = mettle_platform::transport::Settings::peer();
-        self.channels.insert(member, Channel::new(net, clock, to, settings));
-    }
-
-    #[cfg(madsim)]
-    pub(crate) fn disconnect(&mut self, member: Member) {
-        self.channels.remove(&member);
     }
 
     /// Returns the reference time used for history timestamps (ns).
@@ -261,14 +252,16 @@ impl Client {
 
     /// Returns the connection to `member`, for calls that the history does not record.
     pub(crate) fn channel(&self, member: Member) -> Converted {
-        Converted(self.channels[&member].clone(), Transport::Grpc, self.token(true))
+        let recorded = self.transcribed.get(&member).cloned();
+        Converted(self.channels[&member].clone(), Transport::Grpc, self.token(true), recorded)
     }
 
     /// Returns the connection to `member` in this client's transport.
     pub(crate) fn converted(&self, member: Member) -> Converted {
         let channels = if self.transport.is_json() { &self.gateways } else { &self.channels };
         let channel = self.proxy.as_ref().unwrap_or(&channels[&member]).clone();
-        Converted(channel, self.transport, self.token(self.takes_certificate()))
+        let recorded = self.transcribed.get(&member).cloned();
+        Converted(channel, self.transport, self.token(self.takes_certificate()), recorded)
     }
 
     /// Sends `request` to `member` once, records it in the history and returns the outcome.

@@ -66,7 +66,7 @@ impl Client {
     pub(crate) async fn metric(&self, at: Member, name: &str) -> Option<i64> {
         let channel = self.proxy.as_ref().unwrap_or(&self.gateways[&at]).clone();
         let request = Request::get("/metrics").body(Body::empty()).ok()?;
-        let channel = Converted(channel, Transport::Grpc, None);
+        let channel = Converted(channel, Transport::Grpc, None, None);
         let page = self.raw_over(channel, request, 2_000_000_000).await.ok()?;
         let mut lines = str::from_utf8(&page).ok()?.lines();
         lines.find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
@@ -82,7 +82,7 @@ impl Client {
         let channel = if is_grpc(request.headers()) {
             self.channel(at)
         } else {
-            Converted(self.gateways[&at].clone(), Transport::Grpc, self.token(false))
+            Converted(self.gateways[&at].clone(), Transport::Grpc, self.token(false), None)
         };
         self.raw_over(channel, request, deadline_ns).await
     }
@@ -95,7 +95,7 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<(bool, String), Status> {
         let request = Request::get(path).body(Body::empty()).expect("the path is well formed");
-        let channel = Converted(self.gateways[&at].clone(), Transport::Grpc, None);
+        let channel = Converted(self.gateways[&at].clone(), Transport::Grpc, None, None);
         match self.raw_over(channel, request, deadline_ns).await {
             Ok(page) => Ok((true, String::from_utf8_lossy(&page).into_owned())),
             Err(page) if page.code() == Code::NotFound => Ok((false, page.message().to_owned())),

@@ -4,7 +4,6 @@
 //! form.
 
 use std::io::{Read as _, Write as _};
-use std::sync::LazyLock;
 use std::task::{Context, Poll};
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
@@ -18,13 +17,15 @@ use http_body_util::{BodyExt as _, StreamBody};
 use mettle_platform::BoxFuture;
 use mettle_platform::transport::{Channel, PREFIX_BYTES, is_grpc};
 use prost::Message as _;
-use prost_reflect::{DescriptorPool, DynamicMessage, MethodDescriptor};
+use prost_reflect::{DynamicMessage, MethodDescriptor};
 use serde_json::Value;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 
 use super::Dialect;
+use crate::show::DESCRIPTORS;
+use crate::transcript::Connection;
 
 /// How a client reaches the members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,16 +93,13 @@ const ROUTES: &[(&str, &str, &str)] = &[
     ("Maintenance", "MoveLeader", "/v3/maintenance/transfer-leadership"),
 ];
 
-static DESCRIPTORS: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    DescriptorPool::decode(mettle_api::DESCRIPTORS).expect("the descriptors are valid")
-});
-
-/// A channel that converts each call to a transport, and adds the auth token.
+/// A channel that converts each call to a transport, and adds the auth token. It can record plain gRPC calls.
 #[derive(Clone)]
 pub(crate) struct Converted(
     pub(super) Channel,
     pub(super) Transport,
     pub(super) Option<HeaderValue>,
+    pub(super) Option<Connection>,
 );
 
 impl Service<Request<Body>> for Converted {
@@ -121,7 +119,10 @@ impl Service<Request<Body>> for Converted {
                 .insert(if is_json { "authorization" } else { "token" }, token.clone());
         }
         match self.1 {
-            Transport::Grpc => self.0.call(request),
+            Transport::Grpc => match &self.3 {
+                Some(recorded) => recorded.call(request, |it| self.0.call(it)),
+                None => self.0.call(request),
+            },
             Transport::Gzip => Box::pin(with_gzip(self.0.clone(), request, true)),
             Transport::PartlyGzip => Box::pin(with_gzip(self.0.clone(), request, false)),
             Transport::Json(dialect) => Box::pin(with_json(self.0.clone(), request, dialect)),

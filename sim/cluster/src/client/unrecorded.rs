@@ -1,14 +1,31 @@
-//! Keep-alive and require-leader calls that the regular workload does not make. They are not recorded in the history.
+//! Calls that the history does not record: keep-alive and require-leader calls, and those to the members of a drill.
+
+use std::net::SocketAddr;
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
+use mettle_platform::transport::{Channel, Settings};
+use mettle_world::host::{CLIENT_PORT, Host};
 use mettle_world::member::Member;
 use tonic::{Status, Streaming};
 
-use super::{Client, timed, with_leader};
+use super::{Client, ClientEnv, timed, with_leader};
+use crate::transcript::{Connection, Writer};
 
 impl Client {
+    /// Opens a new channel to a member outside the run's cluster. Its calls go into the transcript.
+    pub(crate) fn connect(&mut self, member: Member, writer: Writer) {
+        let (ClientEnv { net, clock, .. }, to) = (self.place.clone(), Host::Member(member));
+        let address = SocketAddr::new(to.ip(), CLIENT_PORT);
+        self.channels.insert(member, Channel::new(net, clock, address, Settings::peer()));
+        self.transcribed.insert(member, Connection { writer, from: "operator".to_owned(), to });
+    }
+
+    pub(crate) fn disconnect(&mut self, member: Member) {
+        self.channels.remove(&member);
+    }
+
     /// Renews all `ids` on one stream. Returns the lease id and TTL of each response until the stream ends.
     pub async fn renew_each(
         &self,

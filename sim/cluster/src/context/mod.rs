@@ -42,6 +42,8 @@ use crate::target::real::{Cluster, Environment, Observer};
 use crate::target::{Capabilities, Target, Tools, certificate};
 #[cfg(madsim)]
 use crate::target::{Placement, Settings};
+#[cfg(madsim)]
+use crate::transcript::{Transcript, Writer};
 
 /// The components of a run. Clones share the same state.
 #[derive(Clone)]
@@ -262,6 +264,14 @@ impl RunContext {
     /// Adds a line to the trace. The text becomes part of the event hash.
     pub fn note(&self, kind: Kind, text: std::fmt::Arguments<'_>) {
         self.environment.trace.record(self.now_ns(), None, kind, text);
+    }
+
+    /// Returns a writer for what happens after the history.
+    #[cfg(madsim)]
+    pub(crate) fn transcript(&self) -> Writer {
+        let environment = self.environment.clone();
+        let (transcript, trace) = (Transcript::of(self.model()), environment.trace.clone());
+        Writer { transcript, trace, now_ns: Arc::new(move || environment.now_ns()) }
     }
 
     /// Returns the current state of the members, for resolving a fault's target.

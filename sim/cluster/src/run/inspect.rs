@@ -13,8 +13,10 @@ use mettle_world::member::Member;
 use mettle_world::trace::Trace;
 use tokio::sync::oneshot;
 
+use crate::client::recorder::Recorder;
 use crate::context::RunContext;
 use crate::outcome::{MemberDump, Row, StateDump};
+use crate::transcript::Transcript;
 
 /// Runs `stages` until it completes or the run reaches its stop point. Tasks that are runnable at that moment still
 /// run, so that no member is captured in the middle of a step.
@@ -36,15 +38,28 @@ pub(super) async fn until_stop(trace: &Trace, stages: impl Future<Output = ()>) 
 /// Captures the current state of the run.
 pub(super) fn look_around(run: &RunContext) -> StateDump {
     let now_ns = run.now_ns();
-    let standings = run.observer.standings();
-    let members = Member::all(run.spec.members).map(|member| of_member(run, &standings, member));
-    let records = run.recorder.take();
+    let transcript = Transcript::of(run.model());
+    // A drill begins after the run's members have stopped.
+    let (standings, members) = match transcript.machines() {
+        spares if spares.is_empty() => {
+            (run.observer.standings(), Member::all(run.spec.members).collect())
+        }
+        spares => (run.observer.spare_standings(), spares),
+    };
+    let spans = run.ledger.spans().into_iter().chain(transcript.parts());
+    let latest = transcript.course(now_ns, None);
+    let clients = if latest.is_empty() {
+        clients(now_ns, &run.recorder.take(), &run.recorder.calls(), &run.recorder)
+    } else {
+        let ago = |at_ns| display::duration(now_ns - at_ns);
+        latest.iter().rev().map(|it| format!("{:>7} ago {}", ago(it.at_ns), it.words)).collect()
+    };
     StateDump {
         at_ns: now_ns,
         events: run.environment.trace.events(),
-        members: members.collect(),
-        faults: run.ledger.spans().iter().filter(|span| span.end_ns.is_none()).map(held).collect(),
-        clients: clients(now_ns, &records, &run.recorder.calls()),
+        members: members.into_iter().map(|it| of_member(run, &standings, it)).collect(),
+        faults: spans.filter(|span| span.end_ns.is_none()).map(|it| held(&it)).collect(),
+        clients,
     }
 }
 
@@ -64,8 +79,13 @@ fn of_member(run: &RunContext, standings: &StatusTracker, member: Member) -> Mem
     // `Status` does not have these.
     let internal = |name, value| row(name, has_status && run.capabilities().reports_events, value);
     let unless_0 = |name, number: u64, unit: &str| row(name, number > 0, format!("{number}{unit}"));
+    let process = if u32::from(member) <= run.spec.members {
+        run.cluster.process(member)
+    } else {
+        if run.environment.is_alive(member) { "up" } else { "down" }.to_owned()
+    };
     let rows = vec![
-        row("process", true, run.cluster.process(member)),
+        row("process", true, process),
         reported("role", format!("{role} t{term}")),
         reported("leader", standings.called(status.leader)),
         internal("vote", standings.called(status.vote)),
@@ -95,7 +115,12 @@ fn of_member(run: &RunContext, standings: &StatusTracker, member: Member) -> Mem
 }
 
 /// Describes each client: first those that are waiting, longest first, then the idle ones, most recently active first.
-fn clients(now_ns: u64, records: &[Record], calls: &BTreeMap<u64, Call>) -> Vec<String> {
+fn clients(
+    now_ns: u64,
+    records: &[Record],
+    calls: &BTreeMap<u64, Call>,
+    names: &Recorder,
+) -> Vec<String> {
     let mut latest: BTreeMap<u64, &Record> = BTreeMap::new();
     for record in records.iter().filter(|record| record.request.op().is_operation()) {
         latest.insert(record.process, record);
@@ -106,7 +131,7 @@ fn clients(now_ns: u64, records: &[Record], calls: &BTreeMap<u64, Call>) -> Vec<
         let ended_ns = calls.get(&record.id).map_or(0, |call| call.ended_ns);
         if ended_ns == 0 {
             let since = display::duration(now_ns - record.call_ns);
-            let line = format!("{who:<5} waits {since:>7} for m{}: {what}", record.member);
+            let line = format!("{who:<5} waits {since:>7} for {}: {what}", names.receiver(record));
             clients.push((false, record.call_ns, line));
         } else if record.outcome != Outcome::Unknown {
             let since = display::duration(now_ns - ended_ns);
@@ -142,6 +167,6 @@ mod tests {
             "c2    waits    5 ms for m1: put b=\"\"",
             "c1    idle     8 ms after put a=\"\"",
         ];
-        assert_eq!(clients(10_000_000, &records, &calls), expected);
+        assert_eq!(clients(10_000_000, &records, &calls, &Recorder::default()), expected);
     }
 }

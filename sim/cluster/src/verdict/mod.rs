@@ -13,7 +13,7 @@ use mettle_checker::access::AccessHistory;
 use mettle_checker::history::History;
 use mettle_checker::{ClusterSettings, Options, context::Context};
 use mettle_observe::model::{Impairment, Model};
-use mettle_reports::verdict::Verdict;
+use mettle_reports::verdict::{Finding, TimelineEvent, Verdict};
 use mettle_scenarios::checks;
 use mettle_spec::RunSpec;
 
@@ -21,6 +21,7 @@ use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
 use crate::outcome::Outcome;
 use crate::target::Target;
+use crate::transcript::{Transcript, first_member};
 
 /// A run that has ended.
 #[derive(Clone, Copy)]
@@ -104,11 +105,26 @@ pub(crate) fn check(
         finding.at_ns = finding.at_ns.or(broken_at_ns.get(&*finding.checker).copied());
     }
     if let Some(first) = verdict.findings.first() {
-        verdict.course =
-            mettle_reports::summary::course(first, &outcome.timeline, &history.records);
+        verdict.course = course(run, first);
     }
+    verdict.sim_seconds = end_ns(run) as f64 / 1e9;
     coverage::describe(run, &mut verdict);
     Ok((verdict, examined.report.placed))
+}
+
+/// Returns the events that led to a finding.
+fn course(run: Finished<'_>, finding: &Finding) -> Vec<TimelineEvent> {
+    let transcript = Transcript::of(run.ledger.model());
+    let at_ns = finding.at_ns.filter(|_| finding.records.is_empty());
+    let late = at_ns.map(|at_ns| transcript.course(at_ns, first_member(&finding.reason)));
+    late.filter(|it| !it.is_empty()).unwrap_or_else(|| {
+        mettle_reports::summary::course(finding, &run.outcome.timeline, &run.history.records)
+    })
+}
+
+/// Returns when the run ended (ns). The timeline of its outcome ends with the history.
+fn end_ns(run: Finished<'_>) -> u64 {
+    run.outcome.timeline.end_ns.max(Transcript::of(run.ledger.model()).end_ns())
 }
 
 /// Returns lenient checker settings for an external cluster, whose flags, alarms and clocks are unknown.

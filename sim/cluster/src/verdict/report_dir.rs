@@ -12,6 +12,7 @@ use mettle_reports::verdict::Verdict;
 use crate::error::HarnessError;
 use crate::outcome::Outcome;
 use crate::target::executable::Manifest;
+use crate::transcript::Transcript;
 
 /// Writes the plan, history, trace, verdict, server log and HTML page of a run.
 pub(crate) fn write(
@@ -48,8 +49,9 @@ pub(crate) fn write(
         None => drop(std::fs::remove_file(folder.join(Manifest::FILE))),
     }
     file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
-    let timeline = Timeline { placed, ..timeline(outcome) };
-    let annotations = ledger.model().annotations();
+    let timeline = Timeline { placed, end_ns: super::end_ns(run), ..timeline(outcome) };
+    let mut annotations = ledger.model().annotations();
+    annotations.extend(Transcript::of(ledger.model()).annotations());
     let page =
         html::annotated_page(spec.plan(), history, verdict, &timeline, commands, &annotations);
     file("index.html", &|out| out.write_all(page.as_bytes()))

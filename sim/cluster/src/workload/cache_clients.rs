@@ -63,7 +63,7 @@ async fn process(run: RunContext, number: ClientNumber, lanes: Vec<Lane>) {
     // A cache of fewer keys needs progress notifications to learn the current revision.
     let range = KeyRange::prefix(["", "k", "k000"][stream.below(3) as usize]);
     let cache = Cache::new(library.clone(), range, cache_options(&env, &mut stream));
-    let client = CacheClient::new(env, run.recorder.clone(), library, cache.clone());
+    let client = CacheClient::new(env, number, run.recorder.clone(), library, cache.clone());
     Caches::register(&run, number, cache.clone());
     for lane in lanes {
         let (run, client, candidate) = (run.clone(), client.beside(), candidate.clone());

@@ -45,7 +45,12 @@ async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
     };
     run.count_case(checks::READ_FORMS);
     if let Some(wrong) = wrong {
-        run.violate(checks::READ_FORMS, format!("a read from {member} via {form:?} {wrong}"));
+        let form = match form {
+            Form::Json => "the JSON gateway",
+            Form::Gzip => "gzip",
+            Form::AuthStatus => "AuthStatus",
+        };
+        run.violate(checks::READ_FORMS, format!("a read from {member} via {form} {wrong}"));
     }
 }
 

@@ -146,8 +146,32 @@ fn check_terms(
     } else {
         return None;
     };
-    let reason = format!("received {word:?} of term {term} while in term {before}, and {wrong}");
+    let word = describe(word);
+    let reason = format!("received {word} of term {term} while in term {before}, and {wrong}");
     Some((checks::TERMS_KEPT, reason))
+}
+
+/// Describes a message for a violation.
+fn describe(message: MessageKind) -> String {
+    match message {
+        PreVote((term, index)) => format!("a pre-vote request with log {index}@{term}"),
+        Vote { log: (term, index), transfer } => {
+            let cause = if transfer { " after a transfer" } else { "" };
+            format!("a vote request with log {index}@{term}{cause}")
+        }
+        PreVoteGranted => "a pre-vote".to_owned(),
+        MessageKind::VoteGranted => "a vote".to_owned(),
+        Refused => "a refusal".to_owned(),
+        Append { prev, last } => format!("an append after index {prev} up to {last}"),
+        Committed(index) => format!("a commit notice for index {index}"),
+        Accepted(index) => format!("an acknowledgement of index {index}"),
+        Rejected(hint) => format!("a rejection with hint {hint}"),
+        Heartbeat { commit, round } => format!("heartbeat {round} with commit index {commit}"),
+        HeartbeatAnswer(round) => format!("a response to heartbeat {round}"),
+        MessageKind::TimeoutNow => "TimeoutNow".to_owned(),
+        MessageKind::Snapshot => "a snapshot".to_owned(),
+        MessageKind::Other => "another message".to_owned(),
+    }
 }
 
 /// Checks that a follower sends a valid response to an append or a heartbeat.
@@ -163,11 +187,11 @@ fn check_response(step: &Step, outgoing: &[MessageSummary], cases: &mut Cases) -
         matches!(incoming.word, Append { .. } | Heartbeat { .. }) && incoming.term >= own.term;
     cases.add(checks::LEADER_ANSWERED, is_due);
     report_if(is_due && !outgoing.iter().any(fits), checks::LEADER_ANSWERED, || {
-        let (word, term, last) = (incoming.word, incoming.term, own.last);
-        let sent: Vec<MessageKind> = outgoing.iter().map(|note| note.word).collect();
+        let (word, term, last) = (describe(incoming.word), incoming.term, own.last);
+        let sent = outgoing.iter().map(|note| describe(note.word)).collect::<Vec<_>>().join(", ");
         format!(
-            "sent no valid response to its leader: it received {word:?} in term {term} with \
-             last index {last}, and sent {sent:?}"
+            "sent no valid response to its leader: it received {word} in term {term} with \
+             last index {last}, and sent [{sent}]"
         )
     })
 }

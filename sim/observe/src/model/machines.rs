@@ -16,6 +16,16 @@ pub enum Role {
     Replica,
 }
 
+impl std::fmt::Display for Role {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(match self {
+            Role::Data => "data member",
+            Role::Arbiter => "arbiter",
+            Role::Replica => "read replica",
+        })
+    }
+}
+
 #[derive(Clone, Debug)]
 pub struct Machine {
     pub role: Role,

@@ -110,7 +110,8 @@ impl Restart<'_> {
             reconcile().map_err(cannot(COPY_RESUMES, "continue its state with its WAL"))?;
         let (used, applied) = (&reconciled.log, store.applied());
         if *used != found.continuing(applied) {
-            let reason = format!("starts with {used} for a state at {applied:?}, from {found}");
+            let (index, term) = applied;
+            let reason = format!("starts with {used} for a state at {index}@{term}, from {found}");
             return Err((COPY_RESUMES, reason));
         }
         // Recovery has changed the WAL, and the next one must agree with it.

@@ -51,16 +51,22 @@ fn with_unit(name: &str, value: &str) -> Option<String> {
     Some(format!("{name} {:?}", Duration::from_nanos(value.parse().ok()?)))
 }
 
+/// Ids from here on belong to no planned fault, but to directed tests and other parts of the simulator.
+const FIRST_RESERVED_ID: u32 = u32::MAX - 1000;
+
 /// Labels the bare fault id of a fault event: `inject 7 m1 disk stall` becomes `id 7: inject m1 disk stall`.
-pub(super) fn label_fault_id(event: String) -> String {
+pub(super) fn label_fault_id(event: &str) -> String {
     let verbs = ["inject", "heal", "reset", "power loss", "bit rot", "bad sector"];
     let labelled = verbs.into_iter().find_map(|verb| {
         let rest = event.strip_prefix(verb)?.strip_prefix(' ')?;
         let (id, rest) = rest.split_at(rest.find(' ').unwrap_or(rest.len()));
         let id: u32 = id.parse().ok()?;
-        Some(format!("id {id}: {verb}{rest}"))
+        (id < FIRST_RESERVED_ID).then(|| format!("id {id}: {verb}{rest}"))
     });
-    labelled.unwrap_or(event)
+    let is_reserved = |word: &str| word.parse().is_ok_and(|id: u32| id >= FIRST_RESERVED_ID);
+    labelled.unwrap_or_else(|| {
+        event.split(' ').filter(|word| !is_reserved(word)).collect::<Vec<_>>().join(" ")
+    })
 }
 
 /// Converts `PowerLoss` to `power loss`.
@@ -102,8 +108,9 @@ mod tests {
     fn units_and_fault_ids_are_labelled() {
         let event = "inject 7 m1 disk Odd { ppm: 25000, tear_ppm: 10000, least_ns: 50000000 }";
         let listed = "id 7: inject m1 disk odd (2.5%, tear 1%, least 50ms)";
-        assert_eq!(label_fault_id(plain(event)), listed);
-        assert_eq!(label_fault_id("heal 7".to_owned()), "id 7: heal");
-        assert_eq!(label_fault_id("clock m1 heal".to_owned()), "clock m1 heal");
+        assert_eq!(label_fault_id(&plain(event)), listed);
+        assert_eq!(label_fault_id("heal 7"), "id 7: heal");
+        assert_eq!(label_fault_id("reset 4294967293 m1-proxy"), "reset m1-proxy");
+        assert_eq!(label_fault_id("clock m1 heal"), "clock m1 heal");
     }
 }

@@ -46,7 +46,7 @@ impl Listing {
         }
         let words = match &line.detail {
             Detail::Words(words) if is_duplicate(line.kind, words) => return,
-            Detail::Words(words) => label_fault_id(plain(words)).replace("->", "→"),
+            Detail::Words(words) => label_fault_id(&plain(words)).replace("->", "→"),
             Detail::Numbers { event, .. } => match self.moved(topic, *event) {
                 Some(words) => words,
                 None => return,

@@ -16,6 +16,7 @@ use tonic::{Code, Status};
 use super::operator::change::is_on;
 use crate::client::Client;
 use crate::context::RunContext;
+use crate::show::{Show as _, list};
 pub(crate) use table::Kind;
 use table::{Call, Outcome, Situation};
 
@@ -163,7 +164,8 @@ impl Caller<'_> {
             return false;
         };
         let (what, code, message) = (self.describe(case), result.code(), result.message());
-        let reason = format!("{what} returned {code:?}: {message}; expected one of {expected:?}");
+        let allowed = list(expected.iter().map(|it| format!("{} {}", it.0.show(), it.1.show())));
+        let reason = format!("{what} returned {code:?}: {message}; expected one of {allowed}");
         let is_invalid = case.is_change() && expected.iter().all(|it| it.0 != Code::Ok);
         self.run.verify(
             if is_invalid { checks::CHANGE_INVALID } else { checks::ADMIN_RESULT },
@@ -176,8 +178,8 @@ impl Caller<'_> {
     fn describe(&self, Case { at, call, target }: &Case) -> String {
         let target = table::WITH_TARGET
             .contains(call)
-            .then(|| format!(" of {:x} ({:?})", target.id, target.kind));
-        format!("{call:?}{} at {at} ({:?})", target.unwrap_or_default(), self.role(*at))
+            .then(|| format!(" of {:x} ({})", target.id, target.kind));
+        format!("{call}{} at {at} ({})", target.unwrap_or_default(), self.role(*at))
     }
 
     fn role(&self, member: Member) -> Role {

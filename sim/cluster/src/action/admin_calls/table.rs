@@ -1,5 +1,7 @@
 //! The administrative calls, and the results that the manual gives for each role and kind of target.
 
+use std::fmt;
+
 use tonic::Code::{self, FailedPrecondition, InvalidArgument, NotFound, OutOfRange};
 use tonic::Status;
 
@@ -47,6 +49,52 @@ pub(super) enum Call {
     Snapshot,
     ValidateDowngrade(&'static str),
     CancelDowngrade,
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Kind::Voter => "voter",
+            Kind::OnlyVoter => "only voter",
+            Kind::Arbiter => "arbiter",
+            Kind::Replica => "read replica",
+            Kind::Learner => "learner",
+            Kind::Unstarted => "unstarted learner",
+            Kind::Removed => "removed member",
+            Kind::Unknown => "unknown member",
+        })
+    }
+}
+
+impl fmt::Display for Call {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Call::Remove => "MemberRemove",
+            Call::Promote => "MemberPromote",
+            Call::MoveLeader => "MoveLeader",
+            Call::UpdateSame => "MemberUpdate to the same URL",
+            Call::UpdateTaken => "MemberUpdate to a taken URL",
+            Call::UpdateMalformed => "MemberUpdate to a malformed URL",
+            Call::AddAgain => "MemberAdd with the URL",
+            Call::AddTaken { is_learner: true } => "MemberAdd of a learner with a taken URL",
+            Call::AddTaken { is_learner: false } => "MemberAdd of a voter with a taken URL",
+            Call::AddMalformed => "MemberAdd with a malformed URL",
+            Call::List { linearizable: true } => "a linearizable MemberList",
+            Call::List { linearizable: false } => "a serializable MemberList",
+            Call::Status => "Status",
+            Call::Health(service) => return write!(f, "a health check of \"{service}\""),
+            Call::ListAlarms => "a list of the alarms",
+            Call::Disarm => "the disarming of an absent alarm",
+            Call::Hash => "Hash",
+            Call::HashKv(revision) => return write!(f, "HashKV of revision {revision}"),
+            Call::Defragment => "Defragment",
+            Call::Snapshot => "Snapshot",
+            Call::ValidateDowngrade(to) => {
+                return write!(f, "the validation of a downgrade to {to}");
+            }
+            Call::CancelDowngrade => "the cancellation of a downgrade",
+        })
+    }
 }
 
 pub(super) const WITH_TARGET: &[Call] = &[

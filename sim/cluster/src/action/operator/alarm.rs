@@ -127,7 +127,10 @@ impl Operator {
                 own.map(mettle_api::etcdserverpb::AlarmMember::alarm).collect();
             let is_expected = kinds.iter().eq((query == AlarmType::None).then_some(&kind));
             let reason = format!(
-                "{id:016x} has a {kind:?} alarm, but for the filter {query:?} {at} lists {kinds:?}"
+                "{id:016x} has a {} alarm, but for the filter {} {at} lists {}",
+                kind.as_str_name(),
+                query.as_str_name(),
+                crate::show::list(kinds.iter().map(|it| it.as_str_name().to_owned()))
             );
             run.verify(checks::ALARM_TYPE, is_expected, reason);
         }
@@ -139,7 +142,10 @@ impl Operator {
         {
             run.violate(
                 checks::ALARM_TYPE,
-                format!("{id:016x} has a {kind:?} alarm, but the Status errors of {at} omit it"),
+                format!(
+                    "{id:016x} has a {} alarm, but the Status errors of {at} omit it",
+                    kind.as_str_name()
+                ),
             );
         }
         self.check_alarm_pages(at, boot_number, kind, id).await;

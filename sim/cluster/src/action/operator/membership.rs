@@ -11,6 +11,7 @@ use tonic::Status;
 
 use super::Operator;
 use super::change::{Accepted, Change, is_on};
+use crate::show::Show as _;
 
 /// Errors that guarantee that a change was not applied. The first is not caused by the request itself.
 const REFUSALS: [&str; 3] = ["unhealthy cluster", "not enough started", "too many learner"];
@@ -216,7 +217,9 @@ impl Operator {
             response.added.as_ref().is_some_and(is_it) && response.members.iter().any(is_it);
         let role = if is_learner { "a learner" } else { "a voter" };
         let reason = format!(
-            "MemberAdd for {role} at {url} succeeded, but the response shows no such member: {response:?}"
+            "MemberAdd for {role} at {url} succeeded, but the response shows no such member: it adds {} and lists {}",
+            response.added.show(),
+            response.members.show()
         );
         self.run.verify(checks::ADDED, is_shown, reason);
     }

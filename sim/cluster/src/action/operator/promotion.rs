@@ -7,6 +7,7 @@ use mettle_world::member::Member;
 
 use super::Operator;
 use super::change::{Accepted, Change};
+use crate::show::Show as _;
 
 /// Retry interval for a manual promotion (ns). It is short because the leader soon promotes the learner automatically.
 const RETRY_NS: u64 = SECOND / 5;
@@ -77,7 +78,8 @@ impl Operator {
             if let Ok(Accepted { members, .. }) = result {
                 let is_learner = members.iter().any(|member| member.id == id && member.is_learner);
                 let reason = format!(
-                    "{at} promoted {id:016x}, but its response still lists a learner: {members:?}"
+                    "{at} promoted {id:016x}, but its response still lists a learner: {}",
+                    members.show()
                 );
                 return self.run.verify(checks::PROMOTED, !is_learner, reason);
             }

@@ -40,6 +40,8 @@ pub struct Recorder {
     state: Arc<Mutex<State>>,
     values: Values,
     accounts: Arc<Accounts>,
+    /// The host of each process that uses a cache. It has its own lock, so that a listener can read it.
+    cache_hosts: Arc<Mutex<BTreeMap<u64, ClientNumber>>>,
 }
 
 #[derive(Debug, Default)]
@@ -152,6 +154,23 @@ impl Recorder {
         let process = self.process();
         self.state().indirect.insert(process);
         process
+    }
+
+    /// Like [`Recorder::indirect_process`], for a process that uses the cache on `host`.
+    #[cfg(madsim)]
+    pub(crate) fn cache_process(&self, host: ClientNumber) -> u64 {
+        let process = self.indirect_process();
+        self.cache_hosts.lock().expect("no holder panics").insert(process, host);
+        process
+    }
+
+    /// Names the member, cache or proxy that a record's request was sent to.
+    pub(crate) fn receiver(&self, record: &Record) -> String {
+        if record.member > 0 {
+            return format!("m{}", record.member);
+        }
+        let caches = self.cache_hosts.lock().expect("no holder panics");
+        caches.get(&record.process).unwrap_or(&ClientNumber::PROXY).to_string()
     }
 
     /// Records that the watch cache that `client` reads has reached `revision`.

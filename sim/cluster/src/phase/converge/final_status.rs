@@ -4,6 +4,7 @@ use mettle_world::member::Member;
 
 use crate::client::Client;
 use crate::phase::attempt::{Attempt, RETRY_NS};
+use crate::show::Show as _;
 
 impl Attempt<'_> {
     /// Waits until every member reports no error and is healthy.
@@ -65,7 +66,7 @@ impl Attempt<'_> {
                     mettle_world::host::client_url(*member, self.run.cluster.boot_number(*member));
                 let listed = match client.member_list(*at, true, self.call_ns()).await {
                     Ok(list) if list.members.iter().any(|it| it.client_urls == [&url[..]]) => break,
-                    Ok(list) => format!("{:?}", list.members),
+                    Ok(list) => list.members.show(),
                     Err(status) => status.message().to_owned(),
                 };
                 let reason = format!(

@@ -94,7 +94,7 @@ impl Attempt<'_> {
         let grant = LeaseGrantRequest { id: 0, ttl: ttl as i64 };
         match self.call_until_ok(client, member, Request::LeaseGrant(grant)).await? {
             Response::LeaseGrant(granted) => Ok(granted.id),
-            other => Err(format!("{member} sent an unexpected response to LeaseGrant: {other:?}")),
+            _ => Err(format!("{member} responded to LeaseGrant as to another request")),
         }
     }
 
@@ -114,7 +114,7 @@ impl Attempt<'_> {
         );
         if !has_key {
             return Some(format!(
-                "LeaseTimeToLive at {member} did not return {key:?} as the only key of lease {id:x}"
+                "LeaseTimeToLive at {member} did not return {key} as the only key of lease {id:x}"
             ));
         }
         let called =

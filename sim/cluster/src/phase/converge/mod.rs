@@ -144,7 +144,11 @@ impl Attempt<'_> {
                     let Some(learner) = listed.members.into_iter().find(is_due) else {
                         return Ok(());
                     };
-                    format!("learner {} at {:?} was not promoted", learner.name, learner.peer_urls)
+                    format!(
+                        "learner {} at {} was not promoted",
+                        learner.name,
+                        learner.peer_urls.join(",")
+                    )
                 }
                 Err(status) => format!("MemberList failed at {member}: {}", status.message()),
             };

@@ -225,7 +225,11 @@ impl Drill {
         let options =
             RestoreOptions { bump: self.pick(&[0, 0, 0, 0, 1, 1000]), drops_auth: self.one_in(4) };
         let contents = self.contents[&0].clone().restored(options.bump, options.drops_auth);
-        self.step(format!("back up {source} for {options:?}"));
+        let auth = if options.drops_auth { "drops" } else { "keeps" };
+        self.step(format!(
+            "back up {source} for a restore that adds {} revisions and {auth} the users",
+            options.bump
+        ));
         self.write().await?;
         Ok(Backup { file, options, contents })
     }

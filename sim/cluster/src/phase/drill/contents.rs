@@ -1,7 +1,6 @@
 //! Everything that a member serves through the API, so that a copy can be compared with its source.
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +13,7 @@ use tonic::Status;
 
 use super::calls::Endpoint;
 use crate::client::accounts::{APP, is_denial, password};
+use crate::show::Show;
 
 /// The key that gets a unique value with each group of writes.
 pub(super) const MARKER: &str = "marker";
@@ -33,7 +33,7 @@ pub(super) struct Contents {
     oldest: Vec<KeyValue>,
     events: Vec<Event>,
     /// The id, granted TTL and keys of each lease.
-    leases: Vec<(i64, i64, Vec<Bytes>)>,
+    leases: Vec<String>,
     remaining_s: BTreeMap<i64, i64>,
     /// The responses of the auth service. Empty if there is no user.
     pub(super) auth: Vec<String>,
@@ -97,7 +97,7 @@ impl Contents {
         for pb::LeaseStatus { id } in source.call(pb::LeaseLeasesRequest {}).await?.leases {
             let mut lease = source.call(pb::LeaseTimeToLiveRequest { id, keys: true }).await?;
             lease.keys.sort();
-            self.leases.push((id, lease.granted_ttl, lease.keys));
+            self.leases.push(format!("{id} of {} s with {}", lease.granted_ttl, lease.keys.show()));
             self.remaining_s.insert(id, lease.ttl);
         }
         self.leases.sort();
@@ -113,11 +113,11 @@ impl Contents {
         self.auth.push(format!("enabled: {}, revision {}", status.enabled, status.auth_revision));
         for name in users {
             let user = source.call(pb::AuthUserGetRequest { name: name.clone() }).await?;
-            self.auth.push(format!("user {name}: {:?}", user.roles));
+            self.auth.push(format!("user {name}: {}", user.roles.show()));
         }
         for role in source.call(pb::AuthRoleListRequest {}).await?.roles {
             let found = source.call(pb::AuthRoleGetRequest { role: role.clone() }).await?;
-            self.auth.push(format!("role {role}: {:?}", found.perm));
+            self.auth.push(format!("role {role}: {}", found.perm.show()));
         }
         if status.enabled {
             let login = pb::AuthenticateRequest { name: APP.to_owned(), password: password(0) };
@@ -169,10 +169,9 @@ impl Contents {
     }
 }
 
-fn first<T: Debug + PartialEq>(what: &str, own: &[T], source: &[T]) -> Option<String> {
+fn first<T: Show + PartialEq>(what: &str, own: &[T], source: &[T]) -> Option<String> {
     let at = (0..=own.len()).find(|at| own.get(*at) != source.get(*at))?;
-    let show = |all: &[T]| all.get(at).map_or("none".to_owned(), |it| format!("{it:?}"));
-    Some(format!("{what}: {:.160} instead of {:.160}", show(own), show(source)))
+    Some(format!("{what}: {} instead of {}", own.get(at).show(), source.get(at).show()))
 }
 
 #[cfg(test)]

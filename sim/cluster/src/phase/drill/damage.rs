@@ -6,6 +6,7 @@ use mettle_observe::model::Role;
 use mettle_world::disk::{FileClass, Image};
 use mettle_world::member::Member;
 
+use super::process::describe;
 use super::{Drill, Outcome, with_urls};
 use crate::action::operator::oracle::Directory::{
     self, Intact, OldCopy, StateLost, WalLost, Wiped,
@@ -48,6 +49,7 @@ impl Drill {
                 OldCopy => self.operator.put_back(member, image),
                 _ => continue,
             }
+            self.step(format!("damage {member} ({})", describe(kind)));
             self.node(member).directory = kind;
             let flags = self.operator.flags(member);
             // With stale flags, empty members could form a cluster before a peer reaches them.

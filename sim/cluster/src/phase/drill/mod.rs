@@ -8,24 +8,31 @@ mod backups;
 mod calls;
 mod contents;
 mod damage;
+mod draws;
 mod force;
 mod membership;
 mod process;
 mod verify;
 mod writes;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
 use std::ops::Range;
+use std::rc::Rc;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
+use mettle_kinds::Step;
 use mettle_observe::model::{Flags, Role};
+use mettle_reports::timeline::Topic;
 use mettle_scenarios::time::SECOND;
+use mettle_spec::PlannedAction;
 use mettle_world::disk::DiskHandle;
 use mettle_world::host::{ClientNumber, peer_url};
 use mettle_world::member::Member;
-use mettle_world::stream::{FaultId, Stream};
-use mettle_world::trace::Kind;
+use mettle_world::stream::FaultId;
 use send_wrapper::SendWrapper;
 
 use super::{Phase, Stage};
@@ -36,7 +43,9 @@ use crate::client::{Client, ClientProcesses, Credentials};
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 use crate::target::DrillSettings;
+use crate::transcript::Writer;
 use contents::Contents;
+use draws::Draws;
 use process::Stop;
 
 /// The name of the action that requests a drill.
@@ -52,7 +61,7 @@ type Outcome<T = ()> = Result<T, (&'static str, String)>;
 struct Drill {
     run: RunContext,
     operator: Operator<Spares>,
-    stream: Stream,
+    stream: Draws,
     election_ns: u64,
     /// `--strict-reconfig-check`.
     is_strict: bool,
@@ -71,6 +80,9 @@ struct Drill {
     repairing: BTreeSet<Member>,
     /// The steps of this incident.
     steps: Vec<String>,
+    transcript: Writer,
+    is_cancelled: Rc<Cell<bool>>,
+    is_over: bool,
 }
 
 pub(super) const PHASE: Phase = Phase {
@@ -82,7 +94,7 @@ pub(super) const PHASE: Phase = Phase {
 /// Runs the drills that actions have requested.
 async fn run_all(run: &RunContext) {
     let spans = run.ledger.spans().into_iter();
-    for span in spans.filter(|it| it.name == NAME) {
+    for (index, span) in spans.filter(|it| it.name == NAME).enumerate() {
         if !run.capabilities().follows_recovery_tables {
             run.model().not_checked(format!("`{NAME}`, which needs Mettle's server"));
             return;
@@ -91,18 +103,39 @@ async fn run_all(run: &RunContext) {
         for number in clients.numbers() {
             clients.add_faults(&run.environment.net, number, 1, 0);
         }
+        let began_ns = run.now_ns();
+        for member in Member::all(run.spec.members).filter(|_| index == 0) {
+            run.model().annotate(
+                Topic::Stopped,
+                Some(member),
+                began_ns..u64::MAX,
+                "stopped".into(),
+            );
+        }
+        let listed =
+            run.spec.actions.iter().find(|it| it.id == span.id).and_then(PlannedAction::steps);
         let mut drill = Drill::new(run, span.id);
-        if let Err((check, reason)) = Box::pin(drill.perform()).await {
+        let Some(outcome) = drill.perform_until_fork(listed).await else { return };
+        if let Err((check, reason)) = outcome {
             run.violate(check, format!("{reason}; in a drill, after: {}", drill.steps.join(", ")));
         }
+        // The cleanup is not among the events that led to a violation.
+        drill.is_over = true;
         drill.discard(&drill.all()).await;
+        drill.transcript.end();
+        run.model().annotate(
+            Topic::Epoch,
+            None,
+            began_ns..run.now_ns(),
+            "the drill's cluster".into(),
+        );
         run.ledger.effect(span.id, Effect::Seen);
     }
 }
 
 impl Drill {
     fn new(run: &RunContext, id: u32) -> Drill {
-        let mut stream = run.environment.streams_now().open(NAME, id.into(), 0);
+        let mut stream = Draws::new(run.environment.streams.open(NAME, id.into(), 0));
         let slowest_ns = run.spec.disk.sync.tail_ns.max(2 * run.spec.network.latency.base_ns);
         let (election_ns, is_strict) = ((SECOND / 2).max(10 * slowest_ns), stream.below(5) < 2);
         let settings = DrillSettings {
@@ -133,43 +166,87 @@ impl Drill {
             exits: Vec::new(),
             repairing: BTreeSet::new(),
             steps: Vec::new(),
+            transcript: run.transcript(),
+            is_cancelled: Rc::default(),
+            is_over: false,
         }
     }
 
-    async fn perform(&mut self) -> Outcome {
+    /// Returns `None` if a continuation of `why` reaches a step. Like a fault, a step never follows the fork.
+    async fn perform_until_fork(&mut self, listed: Option<Vec<Step>>) -> Option<Outcome> {
+        let is_cancelled = self.is_cancelled.clone();
+        let mut performing = Box::pin(self.perform(listed));
+        poll_fn(|cx| match performing.as_mut().poll(cx) {
+            _ if is_cancelled.get() => Poll::Ready(None),
+            polled => polled.map(Some),
+        })
+        .await
+    }
+
+    async fn perform(&mut self, listed: Option<Vec<Step>>) -> Outcome {
+        self.transcript.begin(self.operator.fault.0, NAME, "found".to_owned());
         self.found().await?;
+        let Some(steps) = listed else { return self.draw_incidents().await };
+        self.settle().await?;
+        for Step { name, position } in steps {
+            position.into_iter().for_each(|it| self.stream.seek(it));
+            Box::pin(self.incident(name)).await?;
+            if name != "grow" {
+                self.settle().await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn draw_incidents(&mut self) -> Outcome {
         for _ in 0..INCIDENTS {
-            self.write().await?;
-            if !self.repairing.is_empty() {
-                // An old copy may serve until a peer has rejected it.
-                self.verify().await?;
-            }
+            self.settle().await?;
             while self.situation.voters() < 3 && self.all().len() < MEMBERS_MAX && !self.one_in(4) {
-                self.begin_incident();
-                self.add().await?;
+                Box::pin(self.incident("grow")).await?;
             }
-            self.begin_incident();
             // Only a sole founder can be wiped or restored alone with its cluster's id.
             let has_grown = self.founding.cluster.len() == 1 && self.situation.voters() > 2;
-            match self.stream.below(if has_grown { 25 } else { 20 }) {
-                0..5 => self.damage().await,
-                5..8 => self.restore().await,
-                8..10 => self.force().await,
-                10..12 => self.add().await,
-                12..14 => self.remove().await,
-                14..16 => self.relocate().await,
-                16..18 | 20.. => self.separate().await,
-                18 => self.roll_back().await,
-                19 => self.misplace().await,
-            }?;
+            let name = match self.stream.below(if has_grown { 25 } else { 20 }) {
+                0..5 => "damage",
+                5..8 => "restore",
+                8..10 => "force",
+                10..12 => "add",
+                12..14 => "remove",
+                14..16 => "relocate",
+                16..18 | 20.. => "separate",
+                18 => "roll_back",
+                19 => "misplace",
+            };
+            Box::pin(self.incident(name)).await?;
         }
         self.write().await
     }
 
-    fn begin_incident(&mut self) {
+    /// Writes between two incidents.
+    async fn settle(&mut self) -> Outcome {
+        self.write().await?;
+        // An old copy may serve until a peer has rejected it.
+        if self.repairing.is_empty() { Ok(()) } else { self.verify().await }
+    }
+
+    async fn incident(&mut self, name: &'static str) -> Outcome {
+        let step = Step { name, position: Some(self.stream.position()) };
+        self.transcript.begin(self.operator.fault.0, NAME, step.to_string());
         self.repairing.clear();
-        self.steps.clear();
-        self.step(format!("{} of {} members vote", self.situation.voters(), self.all().len()));
+        let voters = format!("{} of {} members vote", self.situation.voters(), self.all().len());
+        self.steps = vec![format!("{step} begins while {voters}")];
+        match name {
+            "damage" => self.damage().await,
+            "restore" => self.restore().await,
+            "force" => self.force().await,
+            "add" | "grow" => self.add().await,
+            "remove" => self.remove().await,
+            "relocate" => self.relocate().await,
+            "separate" => self.separate().await,
+            "roll_back" => self.roll_back().await,
+            "misplace" => self.misplace().await,
+            _ => unreachable!("`{NAME}` declares the step `{name}`, but does not implement it"),
+        }
     }
 
     /// Starts a new cluster. Some founders may start late, and find others stopped.
@@ -274,12 +351,12 @@ impl Drill {
         &self.run.environment.disk
     }
 
-    fn trace(&self, text: &str) {
-        self.run.note(Kind::Fault, format_args!("drill: {text}"));
-    }
-
     fn step(&mut self, text: String) {
-        self.trace(&text);
+        if self.is_over {
+            return;
+        }
+        self.is_cancelled.set(self.run.environment.streams.has_forked(self.run.now_ns()));
+        self.transcript.step(text.clone());
         self.steps.push(text);
     }
 

@@ -14,10 +14,30 @@ pub(super) enum Stop {
     PowerLoss,
 }
 
+pub(super) fn describe(directory: Directory) -> &'static str {
+    match directory {
+        Directory::Intact => "intact directory",
+        Directory::New => "first start",
+        Directory::Wiped => "wiped directory",
+        Directory::WalLost => "WAL lost",
+        Directory::StateLost => "state file lost",
+        Directory::OldCopy => "old copy of its directory",
+        Directory::Alone => "alone without a write",
+        Directory::WrittenAlone { .. } => "alone after a write",
+        Directory::RestoredAlone { .. } => "restored alone",
+        Directory::InConflict => "in a conflict",
+        Directory::Removed => "removed",
+        Directory::Readmitted => "removal undone",
+        Directory::OfAnotherMember => "directory of another member",
+        Directory::OfAnotherRole => "directory of another role",
+    }
+}
+
 impl Drill {
     fn boot(&mut self, member: Member) {
         self.operator.start(&[member]);
-        self.operator.client.connect(member);
+        self.operator.client.connect(member, self.transcript.clone());
+        self.transcript.set_running(member, true);
         self.compared.remove(&member);
     }
 
@@ -27,7 +47,7 @@ impl Drill {
             self.run.sleep_ns(duration_ns.min(POLL_NS)).await;
             for member in self.running() {
                 if let Some(reason) = self.operator.machines.reap(member) {
-                    self.trace(&format!("{member} exited: {reason}"));
+                    self.transcript.remark(format!("{member} exited: {reason}"));
                     self.exits.push((member, reason));
                     self.boot(member);
                 }
@@ -38,8 +58,9 @@ impl Drill {
     /// Starts a member. A crash sometimes interrupts its startup.
     pub(super) async fn start(&mut self, member: Member) {
         let node = *self.node(member);
-        self.step(format!("start {member} ({:?}, {:?})", node.role, node.directory));
-        self.trace(&self.operator.flags(member).args(member, 1)[5..].join(" "));
+        self.step(format!("start {member} ({}, {})", node.role, describe(node.directory)));
+        let flags = self.operator.flags(member).args(member, 1)[5..].join(" ");
+        self.transcript.remark(format!("{member} has the flags {flags}"));
         self.boot(member);
         // Each start raises the boot count, by which peers detect an old copy.
         if node.directory != Directory::OldCopy && self.one_in(5) {
@@ -66,12 +87,17 @@ impl Drill {
             return;
         }
         self.operator.client.disconnect(member);
-        self.step(format!("stop {member} ({how:?})"));
+        self.step(match how {
+            Stop::Graceful => format!("stop {member}"),
+            Stop::Kill => format!("kill {member}"),
+            Stop::PowerLoss => format!("cut the power of {member}"),
+        });
         match how {
             Stop::Graceful => self.operator.stop(&[member]).await,
             Stop::Kill => self.operator.kill(&[member]),
             Stop::PowerLoss => self.operator.machines.cut_power(member),
         }
+        self.transcript.set_running(member, false);
         self.exits.retain(|(it, _)| *it != member);
         let stopped = self.node(member);
         (stopped.is_running, stopped.awaits) = (false, false);

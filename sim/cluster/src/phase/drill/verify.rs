@@ -15,6 +15,7 @@ use super::contents::Contents;
 use super::process::Stop;
 use super::{Drill, Outcome};
 use crate::action::operator::oracle::{Directory, Expected, NEEDS_OPERATOR, REMINDER_NS, Row};
+use crate::show::Show as _;
 
 /// Part of the error with which a member restarts itself for a repair.
 const RESTARTS: &str = "restarting to recover";
@@ -49,7 +50,12 @@ impl Drill {
         });
         let mut waiting = Vec::new();
         for &(member, row) in &rows {
-            self.trace(&format!("{member} is {}: {:?}", row.text(), row.expected()));
+            let due = match row.expected() {
+                Expected::Serves => "serve",
+                Expected::Waits => "wait",
+                Expected::Refused(_) => "be refused",
+            };
+            self.transcript.remark(format!("{member} ({}) must {due}", row.text()));
             self.run.ledger.count(row.counter(), 1);
             if self.node(member).is_alone() && rows.len() > 1 {
                 self.pause(NOTICE_NS).await;
@@ -101,13 +107,20 @@ impl Drill {
         let mut source = self.contents[&node.history].clone();
         source.alarms.retain(|alarm| listed.iter().any(|it| it.id == alarm.member_id));
         let expected = if node.is_alone() { vec![member] } else { self.listed() };
-        let expected: BTreeSet<_> =
-            expected.iter().map(|it| (peer_url(*it), self.situation.nodes[it].is_voter)).collect();
+        let entry =
+            |url, is_voter| format!("{} at {url}", if is_voter { "voter" } else { "learner" });
+        let expected: BTreeSet<_> = expected
+            .iter()
+            .map(|it| entry(peer_url(*it), self.situation.nodes[it].is_voter))
+            .collect();
         let listed: BTreeSet<_> =
-            listed.iter().map(|it| (it.peer_urls.join(","), !it.is_learner)).collect();
+            listed.iter().map(|it| entry(it.peer_urls.join(","), !it.is_learner)).collect();
         if listed != expected {
-            let reason =
-                format!("{who} lists the URLs and votes {listed:?} instead of {expected:?}");
+            let reason = format!(
+                "{who} lists the URLs and votes {} instead of {}",
+                listed.show(),
+                expected.show()
+            );
             return Err((SAME_CONTENTS, reason));
         }
         if !self.compared.insert(member) || node.role == Role::Arbiter {

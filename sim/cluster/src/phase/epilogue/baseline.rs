@@ -7,10 +7,10 @@ use mettle_api::etcdserverpb::{PutRequest, RangeRequest};
 use mettle_world::host::{CLIENT_PORT, ClientNumber, HTTP_PORT, Host};
 use mettle_world::member::Member;
 
-use super::line::Line;
 use super::rig::{CALLER, Checked, Rig, ensure};
 use super::tap::TAP;
 use crate::client::ClientProcesses;
+use crate::show::Show as _;
 
 /// A call whose client has left may first run into the server's request timeout.
 const UNITS: u32 = 15;
@@ -27,7 +27,7 @@ pub(super) fn metric(page: &str, name: &str) -> Option<u64> {
 
 pub(super) async fn metrics_of(rig: &Rig, member: Member) -> Checked<String> {
     let port = if rig.env.is_http_apart { HTTP_PORT } else { CLIENT_PORT };
-    let line = Line::new(&rig.env, Host::Member(member), port);
+    let line = rig.connect(Host::Member(member), port);
     match rig.within(2, "metrics", line.page("/metrics")).await {
         Ok(Ok((_, page))) if metric(&page, STREAMS).is_some() => Ok(page),
         // The converge phase lets a member wait for its operator.
@@ -104,7 +104,7 @@ pub(super) async fn of_proxy(
 ) -> Checked {
     let (host, node) =
         (Host::Client(number), &ClientProcesses::of(rig.run.model()).node_name(number));
-    let line = &Line::new(&rig.env, host, CLIENT_PORT);
+    let line = &rig.connect(host, CLIENT_PORT);
     rig.eventually(UNITS, || async move {
         let (_, page) = line.page("/metrics").await?;
         for name in ["etcd_grpc_proxy_watchers_coalescing_total", PROXY_RESERVED] {
@@ -112,7 +112,8 @@ pub(super) async fn of_proxy(
             ensure!(
                 rig,
                 found == Some(0),
-                "the proxy keeps resources of departed clients: {name} is {found:?}"
+                "the proxy keeps resources of departed clients: {name} is {}",
+                found.show()
             );
         }
         let peers = rig.run.environment.net.with(|it, _| it.connected_to(host));

@@ -1,4 +1,4 @@
-//! A connection for unrecorded calls. The one to the member also notices when the cluster is not healthy.
+//! A connection for calls outside the history. The one to the member also notices when the cluster is not healthy.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -12,18 +12,21 @@ use http_body_util::BodyExt as _;
 use mettle_api::etcdserverpb::{self as pb, kv_client::KvClient, watch_client::WatchClient};
 use mettle_platform::transport::{Channel, Settings};
 use mettle_platform::{BoxFuture, Clock, timeout};
-use mettle_world::host::Host;
+use mettle_world::host::{ClientNumber, Host};
 use tonic::body::Body;
 use tonic::codegen::Service;
 use tonic::{Code, Status, Streaming};
 
 use crate::client::{ClientEnv, watch_request};
+use crate::context::RunContext;
+use crate::transcript::Connection;
 
 #[derive(Clone)]
 pub(super) struct Line {
     pub(super) channel: Channel,
     headers: HeaderMap,
     monitor: Option<Arc<Monitor>>,
+    recorded: Option<Connection>,
 }
 
 struct Monitor {
@@ -50,7 +53,14 @@ impl Line {
             SocketAddr::new(to.ip(), port),
             settings,
         );
-        Line { channel, headers: HeaderMap::new(), monitor: None }
+        Line { channel, headers: HeaderMap::new(), monitor: None, recorded: None }
+    }
+
+    /// Adds its calls to the transcript, as those of `from`.
+    pub(super) fn recorded(self, run: &RunContext, from: ClientNumber) -> Line {
+        let to = Host::of(self.channel.to().ip()).expect("it leads to a simulated host");
+        let recorded = Connection { writer: run.transcript(), from: from.to_string(), to };
+        Line { recorded: Some(recorded), ..self }
     }
 
     pub(super) fn monitored(self, env: &ClientEnv, slow_after: Duration) -> Line {
@@ -96,11 +106,11 @@ impl Line {
         let requests: Vec<_> = keys.iter().map(|key| watch_request(key, "")).collect();
         let mut stream =
             WatchClient::new(self.clone()).watch(tokio_stream::iter(requests)).await?.into_inner();
-        for _ in keys {
+        for key in keys {
             let response = stream.message().await?.unwrap_or_default();
             if response.canceled || !response.created {
                 return Err(Status::aborted(format!(
-                    "no watcher was created: {}",
+                    "no watcher of {key} was created: {}",
                     response.cancel_reason
                 )));
             }
@@ -137,7 +147,11 @@ impl Service<Request<Body>> for Line {
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         request.headers_mut().extend(self.headers.clone());
         let may_wait = ["/Lock", "/Campaign"].iter().any(|it| request.uri().path().ends_with(it));
-        let (mut call, line) = (self.channel.call(request), self.clone());
+        let mut call = match &self.recorded {
+            Some(recorded) => recorded.call(request, |it| self.channel.call(it)),
+            None => self.channel.call(request),
+        };
+        let line = self.clone();
         let Some(monitor) = self.monitor.clone() else { return call };
         Box::pin(async move {
             let Ok(result) = timeout(&*monitor.clock, monitor.slow_after, &mut call).await else {

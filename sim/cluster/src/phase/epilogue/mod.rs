@@ -2,7 +2,8 @@
 //!
 //! All clients vanish, and the members and the proxy must free what they used. Then the run draws short random
 //! sessions of a single client. With no other writer, a session knows the exact result of each call, and through a `tap`
-//! it sees, delays and fails the requests that the proxy or the library makes. Its calls are not in the history.
+//! it sees, delays and fails the requests that the proxy or the library makes. Its calls are not in the history,
+//! but in the [transcript](crate::transcript).
 
 mod baseline;
 mod keys;
@@ -16,9 +17,12 @@ mod visitors;
 
 use futures_util::FutureExt as _;
 use madsim::runtime::{Handle, NodeHandle};
+use mettle_kinds::Step;
+use mettle_kinds::released::{EPILOGUE, EPILOGUE_ID};
 use mettle_observe::model::Role;
 use mettle_platform::BoxFuture;
 use mettle_scenarios::checks;
+use mettle_spec::PlannedAction;
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
 use mettle_world::net::Reset;
@@ -27,45 +31,59 @@ use mettle_world::stream::Stream;
 use super::{Phase, Stage};
 use crate::client::ClientProcesses;
 use crate::context::RunContext;
+use crate::context::ledger::Effect;
 use rig::{Checked, Failure, Rig};
 use tap::FAULT;
 
 type Script = for<'r> fn(&'r Rig) -> BoxFuture<'r, Checked>;
 
-/// The check that a session reports by default, the runs that have it, its chance in percent, and its steps.
-type Session = (&'static str, fn(&RunContext) -> bool, u64, Script);
+/// One test of the epilogue.
+struct Session {
+    /// One of the steps of [`EPILOGUE`].
+    name: &'static str,
+    /// The check that it reports by default.
+    check: &'static str,
+    /// The runs that may draw it, and its chance in percent.
+    drawn_in: (fn(&RunContext) -> bool, u64),
+    need: Need,
+    script: Script,
+}
+
+/// A condition without which a session cannot run, and its description.
+type Need = (fn(&RunContext) -> bool, &'static str);
+
+const NOTHING: Need = (|_| true, "");
+const LARGE_VALUES: Need = (keys::allows_large, "the default `--max-request-bytes`");
+const USERS: Need = (|run| run.spec.traffic.access, "`access = true`");
+
+macro_rules! sessions {
+    ($($name:literal: $check:ident, $percent:literal of $runs:expr, $need:expr, $script:path;)*) => {
+        &[$(Session {
+            name: $name,
+            check: checks::$check,
+            drawn_in: ($runs, $percent),
+            need: $need,
+            script: |it| $script(it).boxed(),
+        }),*]
+    };
+}
 
 /// The election is last, because the leases that it leaves would expire during another session.
-const SESSIONS: &[Session] = &[
-    (checks::MEMBER_BASELINE, |_| true, 15, |it| visitors::of_member(it).boxed()),
-    (checks::SEND_TIMEOUT, keys::allows_large, 6, |it| visitors::stop_reading(it).boxed()),
-    (checks::PROXY_TRANSPARENT, has_proxy, 50, |it| proxy::traffic::run(it).boxed()),
-    (checks::PROXY_FORWARDS, has_proxy, 30, |it| proxy::failures::forward(it).boxed()),
-    (checks::PROXY_OUTAGE, has_proxy, 15, |it| proxy::failures::outage(it).boxed()),
-    (
-        checks::PROXY_BUDGET,
-        |it| has_proxy(it) && keys::allows_large(it),
-        35,
-        |it| proxy::slow_clients::run(it).boxed(),
-    ),
-    (checks::PROXY_BASELINE, has_proxy, 30, |it| visitors::of_proxy(it).boxed()),
-    (
-        checks::PROXY_PERMISSIONS,
-        |it| has_proxy(it) && it.spec.traffic.access,
-        100,
-        |it| proxy::permissions::run(it).boxed(),
-    ),
-    (
-        checks::CLIENT_LOGIN,
-        |it| has_library(it) && it.spec.traffic.access,
-        40,
-        |it| library::requests::log_in(it).boxed(),
-    ),
-    (checks::CLIENT_RETRIES, has_library, 30, |it| library::requests::retry(it).boxed()),
-    (checks::CLIENT_CACHE, has_library, 40, |it| library::cache::run(it).boxed()),
-    (checks::WORK_QUEUE, has_library, 40, |it| library::work_queue::run(it).boxed()),
-    (checks::CLIENT_SUCCESSION, has_library, 35, |it| library::election::run(it).boxed()),
-];
+const SESSIONS: &[Session] = sessions! {
+    "member_visitors": MEMBER_BASELINE, 15 of |_| true, NOTHING, visitors::of_member;
+    "unread_response": SEND_TIMEOUT, 6 of |_| true, LARGE_VALUES, visitors::stop_reading;
+    "proxy_traffic": PROXY_TRANSPARENT, 50 of has_proxy, NOTHING, proxy::traffic::run;
+    "proxy_failures": PROXY_FORWARDS, 30 of has_proxy, NOTHING, proxy::failures::forward;
+    "proxy_outage": PROXY_OUTAGE, 15 of has_proxy, NOTHING, proxy::failures::outage;
+    "proxy_slow_clients": PROXY_BUDGET, 35 of has_proxy, LARGE_VALUES, proxy::slow_clients::run;
+    "proxy_visitors": PROXY_BASELINE, 30 of has_proxy, NOTHING, visitors::of_proxy;
+    "proxy_permissions": PROXY_PERMISSIONS, 100 of has_proxy, USERS, proxy::permissions::run;
+    "client_login": CLIENT_LOGIN, 40 of has_library, USERS, library::requests::log_in;
+    "client_retries": CLIENT_RETRIES, 30 of has_library, NOTHING, library::requests::retry;
+    "client_cache": CLIENT_CACHE, 40 of has_library, NOTHING, library::cache::run;
+    "client_work_queue": WORK_QUEUE, 40 of has_library, NOTHING, library::work_queue::run;
+    "client_election": CLIENT_SUCCESSION, 35 of has_library, NOTHING, library::election::run;
+};
 
 fn has_proxy(run: &RunContext) -> bool {
     run.spec.traffic.calls.proxy_permille > 0
@@ -89,26 +107,65 @@ async fn run(run: &RunContext, clients: &NodeHandle) {
     if !run.capabilities().frees_client_resources {
         return;
     }
+    let (transcript, baseline) = (run.transcript(), Step { name: "baseline", position: None });
+    transcript.begin(EPILOGUE_ID, EPILOGUE.name, baseline.to_string());
+    transcript.step("all clients vanish".to_owned());
     vanish(run, clients, Some(ClientNumber::PROXY));
     if has_proxy(run) {
-        conduct(run, checks::PROXY_BASELINE, |it| {
+        conduct(run, baseline, checks::PROXY_BASELINE, |it| {
             baseline::of_proxy(it, ClientNumber::PROXY, None).boxed()
         })
         .await;
     }
-    conduct(run, checks::MEMBER_BASELINE, |it| baseline::of_members(it).boxed()).await;
-    for (check, is_requested, percent, session) in SESSIONS {
-        if is_requested(run) && stream(run, check, 0).below(100) < *percent {
-            conduct(run, check, *session).await;
-        }
+    conduct(run, baseline, checks::MEMBER_BASELINE, |it| baseline::of_members(it).boxed()).await;
+    for (step, session) in selected(run) {
+        transcript.begin(EPILOGUE_ID, EPILOGUE.name, step.to_string());
+        conduct(run, step, session.check, session.script).await;
+    }
+    transcript.end();
+    for request in requests(run) {
+        run.ledger.effect(request.id, Effect::Seen);
     }
 }
 
+fn requests(run: &RunContext) -> impl Iterator<Item = &PlannedAction> {
+    run.spec.actions.iter().filter(|it| it.action.name() == EPILOGUE.name)
+}
+
+/// Returns the sessions that the plan lists, or else those that the seed draws.
+fn selected(run: &RunContext) -> Vec<(Step, &'static Session)> {
+    let listed =
+        requests(run).filter_map(PlannedAction::steps).reduce(|all, it| [all, it].concat());
+    let mut selected = Vec::new();
+    for session in SESSIONS {
+        let Session { name, check, drawn_in: (may_draw, percent), need: (is_met, need), .. } =
+            *session;
+        let Some(listed) = &listed else {
+            let is_drawn =
+                may_draw(run) && is_met(run) && stream(run, check, 0).below(100) < percent;
+            selected.extend(is_drawn.then_some((Step { name, position: None }, session)));
+            continue;
+        };
+        // A session expects its keys and users to be new, so it runs only once.
+        match listed.iter().find(|it| it.name == name) {
+            Some(step) if is_met(run) => selected.push((*step, session)),
+            Some(_) => {
+                run.model().not_checked(format!("the epilogue's test {name}, which needs {need}"))
+            }
+            None => {}
+        }
+    }
+    selected
+}
+
 /// Runs one session. Its failure counts only if the cluster has served without interruption.
-async fn conduct(run: &RunContext, check: &'static str, session: Script) {
+async fn conduct(run: &RunContext, step: Step, check: &'static str, session: Script) {
     let mut members = run.model().machines(|it| it.is_member() && it.role == Role::Data);
     members.retain(|it| run.cluster.running().contains(it));
     let mut stream = stream(run, check, 1);
+    for _ in 0..step.position.unwrap_or(0) {
+        stream.below(1);
+    }
     let Some(&member) = members.get(stream.below(members.len().max(1) as u64) as usize) else {
         return;
     };
@@ -130,7 +187,7 @@ async fn conduct(run: &RunContext, check: &'static str, session: Script) {
                 "{id} after the history, because the cluster delayed or refused a request"
             ));
         } else {
-            run.violate(check, failure.reason);
+            run.violate(check, format!("{}; in the epilogue's test {step}", failure.reason));
         }
     }
     vanish(run, &node, None);
@@ -175,5 +232,17 @@ fn vanish(run: &RunContext, node: &NodeHandle, spared: Option<ClientNumber>) {
                 net.reset(FAULT, server, client, Reset::Both);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_session_and_host_has_its_name() {
+        assert!(SESSIONS.iter().map(|it| &it.name).eq(EPILOGUE.steps));
+        let hosts = [tap::TAP, rig::CALLER, proxy::PROXY, visitors::VISITOR];
+        assert_eq!(hosts.map(|it| it.to_string()), ["relay", "tester", "proxy", "visitor"]);
     }
 }

@@ -1,12 +1,12 @@
 //! What every session has: one member, a tap in front of it, random choices, time limits, and a way to fail.
 
-use std::fmt::Debug;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
+use mettle_checker::display::duration;
 use mettle_client::{Client, Error, Options};
 use mettle_platform::timeout;
 use mettle_scenarios::time::SECOND;
@@ -19,6 +19,7 @@ use super::line::Line;
 use super::tap::{self, TAP, Tap};
 use crate::client::ClientEnv;
 use crate::context::RunContext;
+use crate::show::Show;
 
 pub(super) const CALLER: ClientNumber = ClientNumber::auxiliary(57);
 
@@ -97,8 +98,14 @@ impl Rig {
         let unit = Duration::from_secs(longest_ns.div_ceil(SECOND));
         let (host, env) = (run.client_env(TAP), run.client_env(CALLER));
         let direct = Line::new(&host, Host::Member(member), CLIENT_PORT).monitored(&host, unit / 2);
-        let tap = Tap::start(&host, run.environment.net.clone(), direct.clone()).await;
+        let tap = Tap::start(&run, &host, direct.clone()).await;
+        let direct = direct.recorded(&run, CALLER);
         Rig { run, check, member, direct, tap, env, unit, stream: Mutex::new(stream) }
+    }
+
+    /// Returns a new connection of [`CALLER`].
+    pub(super) fn connect(&self, to: Host, port: u16) -> Line {
+        Line::new(&self.env, to, port).recorded(&self.run, CALLER)
     }
 
     pub(super) fn below(&self, limit: u64) -> u64 {
@@ -138,7 +145,8 @@ impl Rig {
             let result = timeout(&*self.env.clock, limit, work).await;
             result.map_err(|_| {
                 format!(
-                    "a client of a healthy cluster waited in vain for {what}: {limit:?} have passed"
+                    "a client of a healthy cluster waited in vain for {what}: {} have passed",
+                    duration(limit.as_nanos() as u64)
                 )
                 .into()
             })
@@ -167,13 +175,14 @@ impl Rig {
         message.ok_or_else(|| format!("a stream ended before {what}").into())
     }
 
-    pub(super) fn same<T: Debug + PartialEq>(
-        &self,
-        what: &str,
-        found: &T,
-        expected: &T,
-    ) -> Checked {
-        ensure!(self, found == expected, "wrong {what}: got {found:?}, expected {expected:?}");
+    pub(super) fn same<T: Show + PartialEq>(&self, what: &str, found: &T, expected: &T) -> Checked {
+        ensure!(
+            self,
+            found == expected,
+            "wrong {what}: got {}, expected {}",
+            found.show(),
+            expected.show()
+        );
         Ok(())
     }
 

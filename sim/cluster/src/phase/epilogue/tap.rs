@@ -3,6 +3,7 @@
 //! Its two endpoints lead to the same member, so that a failover never explains a stale read.
 
 use std::convert::Infallible;
+use std::fmt;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll};
@@ -11,6 +12,7 @@ use futures_util::StreamExt as _;
 use http::{HeaderMap, Request, Response};
 use http_body_util::{BodyExt as _, BodyStream, StreamBody};
 use mettle_client::{Client, Options};
+use mettle_kinds::released::EPILOGUE_ID;
 use mettle_platform::transport::{Channel, Settings, serve};
 use mettle_platform::{BoxFuture, Listener};
 use mettle_world::host::{ClientNumber, Host};
@@ -23,9 +25,11 @@ use tonic::codegen::Service;
 
 use super::line::Line;
 use crate::client::ClientEnv;
+use crate::context::RunContext;
+use crate::transcript::{Connection, Writer};
 
 pub(super) const TAP: ClientNumber = ClientNumber::auxiliary(56);
-pub(super) const FAULT: FaultId = FaultId(u32::MAX - 2);
+pub(super) const FAULT: FaultId = FaultId(EPILOGUE_ID);
 const PORTS: [u16; 2] = [2379, 2479];
 const NO_LEADER: &str = "etcdserver: no leader";
 
@@ -52,6 +56,18 @@ impl Mishap {
     ];
 }
 
+impl fmt::Display for Mishap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Mishap::Declined => f.write_str("a refusal"),
+            Mishap::Unavailable(text) => write!(f, "the error \"{text}\""),
+            Mishap::Cancelled => f.write_str("a cancellation"),
+            Mishap::Reset => f.write_str("a connection reset"),
+            Mishap::Silence => f.write_str("a lost response"),
+        }
+    }
+}
+
 /// A request that has arrived.
 pub(super) struct Seen {
     method: String,
@@ -64,6 +80,8 @@ struct State {
     seen: Vec<Seen>,
     next: Option<(&'static str, Mishap)>,
     is_down: bool,
+    /// The proxy, if the requests are not the library's.
+    caller: Option<ClientNumber>,
 }
 
 #[derive(Clone)]
@@ -73,6 +91,7 @@ pub(super) struct Tap {
     state: Arc<Mutex<State>>,
     events: Arc<RwLock<()>>,
     port: u16,
+    transcript: Writer,
 }
 
 fn address(port: u16) -> SocketAddr {
@@ -87,8 +106,10 @@ pub(super) fn client(env: &ClientEnv, options: Options) -> Client {
 }
 
 impl Tap {
-    pub(super) async fn start(env: &ClientEnv, net: NetHandle, member: Line) -> Tap {
-        let tap = Tap { member, net, state: Arc::default(), events: Arc::default(), port: 0 };
+    pub(super) async fn start(run: &RunContext, env: &ClientEnv, member: Line) -> Tap {
+        let (net, transcript) = (run.environment.net.clone(), run.transcript());
+        let tap =
+            Tap { member, net, state: Arc::default(), events: Arc::default(), port: 0, transcript };
         for port in PORTS {
             let listener = env.net.listen(address(port)).await.expect("the port is free");
             Tap { port, ..tap.clone() }.spawn(listener, env);
@@ -104,6 +125,11 @@ impl Tap {
         self.state.lock().expect("no holder panics")
     }
 
+    /// Records the requests as those of a proxy.
+    pub(super) fn set_caller(&self, proxy: ClientNumber) {
+        self.state().caller = Some(proxy);
+    }
+
     /// Returns the requests for `method` since the last such call.
     pub(super) fn take(&self, method: &str) -> Vec<Seen> {
         self.state().seen.extract_if(.., |it| it.method == method).collect()
@@ -112,11 +138,13 @@ impl Tap {
     /// Fails the next request for `method`, and forgets the earlier ones.
     pub(super) fn fail(&self, method: &'static str, mishap: Mishap) {
         self.take(method);
+        self.transcript.step(format!("the {TAP} will fail the next {method} with {mishap}"));
         self.state().next = Some((method, mishap));
     }
 
     /// Begins or ends an outage, which breaks all streams and declines all requests.
     pub(super) fn set_down(&self, is_down: bool) {
+        self.transcript.step(format!("the {TAP} is {}", if is_down { "down" } else { "up" }));
         self.state().is_down = is_down;
         if is_down {
             self.reset();
@@ -125,6 +153,7 @@ impl Tap {
 
     /// Holds back all watch responses until the result is dropped.
     pub(super) async fn hold(&self) -> OwnedRwLockWriteGuard<()> {
+        self.transcript.remark(format!("the {TAP} holds back watch responses for a moment"));
         self.events.clone().write_owned().await
     }
 
@@ -182,7 +211,9 @@ impl Service<Request<Body>> for Tap {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let forwarded = self.clone().forward(request);
+        let from = self.state().caller.map_or_else(|| "library".to_owned(), |it| it.to_string());
+        let recorded = Connection { writer: self.transcript.clone(), from, to: Host::Client(TAP) };
+        let forwarded = recorded.call(request, |it| Box::pin(self.clone().forward(it)));
         Box::pin(async { Ok(forwarded.await.unwrap_or_else(Status::into_http)) })
     }
 }

@@ -20,7 +20,7 @@ use super::rig::{Checked, Rig, ensure};
 use crate::client::watch_request;
 use crate::target::ProxyOptions;
 
-const VISITOR: ClientNumber = ClientNumber::auxiliary(59);
+pub(super) const VISITOR: ClientNumber = ClientNumber::auxiliary(59);
 const LOCK: &str = "~visit";
 const HOLDER: &str = "~visit/0";
 
@@ -40,7 +40,8 @@ pub(super) async fn of_proxy(rig: &Rig) -> Checked {
 async fn visit(rig: &Rig, server: Host) -> Checked<Option<Line>> {
     let bytes = if allows_large(&rig.run) && rig.one_in(3) { LARGE_BYTES } else { 1 };
     rig.put(HOLDER, vec![b'v'; bytes]).await?;
-    let line = Line::new(&rig.run.client_env(VISITOR), server, CLIENT_PORT);
+    let line =
+        Line::new(&rig.run.client_env(VISITOR), server, CLIENT_PORT).recorded(&rig.run, VISITOR);
     let (mut calls, mut open_requests) = (Vec::new(), Vec::new());
     for (path, message, streams) in requests(rig.lease().await?) {
         let (open, closed) = oneshot::channel::<()>();
@@ -60,6 +61,7 @@ async fn visit(rig: &Rig, server: Host) -> Checked<Option<Line>> {
         _ = &mut calls => {}
     }
     if rig.one_in(3) {
+        rig.run.transcript().step(format!("kill the {VISITOR}"));
         rig.run.environment.net.kill(Host::Client(VISITOR));
         return Ok(None);
     }
@@ -105,7 +107,8 @@ pub(super) async fn stop_reading(rig: &Rig) -> Checked {
             framed(&pb::TxnRequest { success: vec![read], ..Default::default() }),
         )
     };
-    let line = Line::new(&rig.run.client_env(VISITOR), Host::Member(rig.member), CLIENT_PORT);
+    let line = Line::new(&rig.run.client_env(VISITOR), Host::Member(rig.member), CLIENT_PORT)
+        .recorded(&rig.run, VISITOR);
     let unread = line.open(path, Body::new(Full::new(message))).await?;
     rig.direct.inspect(unread.headers());
     rig.pause(3000).await;

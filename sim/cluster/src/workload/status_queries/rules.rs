@@ -20,6 +20,7 @@ use mettle_world::host::{client_url, moved_peer_url, peer_url};
 use mettle_world::member::Member;
 
 use super::{Health, NO_VERSION, QueryResponse};
+use crate::show::Show as _;
 
 /// The violated check and a description.
 type Violation = (&'static str, String);
@@ -165,7 +166,8 @@ impl Rules {
         };
         if found.contains(&None) || !Member::all(self.members).all(is_listed) {
             let reason = format!(
-                "MemberList on {member} does not match the members that were started: {list:?}"
+                "MemberList on {member} does not match the members that were started: {}",
+                list.to_vec().show()
             );
             return Err((checks::MEMBER_LIST, reason));
         }

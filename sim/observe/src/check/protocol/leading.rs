@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mettle_platform::hook::{MessageKind, MessageSummary, RaftState};
 use mettle_scenarios::checks;
 
-use super::{Cases, MaybeViolation, Step, report_if};
+use super::{Cases, MaybeViolation, Step, describe, report_if};
 
 /// What a member has sent and received as leader in one term.
 #[derive(Debug, Default)]
@@ -122,8 +122,9 @@ impl LeaderChecks {
         cases.add(checks::MATCH_INDEX, needed > 0);
         report_if(accepted < needed, checks::MATCH_INDEX, || {
             format!(
-                "sent {word:?} to {peer:016x} in term {term}, which requires match index {needed}, but the \
-                 follower has acknowledged only {accepted}"
+                "sent {} to {peer:016x} in term {term}, which requires match index {needed}, but the \
+                 follower has acknowledged only {accepted}",
+                describe(word)
             )
         })
     }

@@ -3,7 +3,7 @@
 use mettle_platform::hook::{MessageKind, MessageSummary, RaftState};
 use mettle_scenarios::checks;
 
-use super::{Cases, MaybeViolation, Step, is_of_a_leader, report_if};
+use super::{Cases, MaybeViolation, Step, describe, is_of_a_leader, report_if};
 
 /// One member's election state.
 #[derive(Debug, Default)]
@@ -63,8 +63,9 @@ impl VoteChecks {
                 cases.add(checks::TRANSFER_VOTE, true);
                 report_if(transfer != is_transferee, checks::TRANSFER_VOTE, || {
                     format!(
-                        "sent {word:?} in term {term} with the wrong transfer flag: \
-                         it had {received} TimeoutNow"
+                        "sent {} in term {term} with the wrong transfer flag: \
+                         it had {received} TimeoutNow",
+                        describe(word)
                     )
                 })
             }
@@ -84,7 +85,8 @@ impl VoteChecks {
         }
         let wrong = wrong?;
         let reason = format!(
-            "sent {word:?} to {peer:016x} for term {term}, although it {wrong} in that term"
+            "sent {} to {peer:016x} for term {term}, although it {wrong} in that term",
+            describe(word)
         );
         Some((checks::TERM_TAKEN, reason))
     }
@@ -134,7 +136,8 @@ impl VoteChecks {
             return None;
         };
         let reason = format!(
-            "{wrong}: it received {word:?} for term {term} from {peer:016x} while in term {}",
+            "{wrong}: it received {} for term {term} from {peer:016x} while in term {}",
+            describe(word),
             own.term
         );
         Some((rule, reason))

@@ -41,7 +41,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         run.count_case(checks::LEASE_KEYS);
         if !listed.keys.contains(&key) {
             let reason = format!(
-                "LeaseTimeToLive at {away} omitted {key:?} from lease {id:x}, although its put was \
+                "LeaseTimeToLive at {away} omitted {key} from lease {id:x}, although its put was \
                  acknowledged before the request"
             );
             run.violate(checks::LEASE_KEYS, reason);

@@ -63,21 +63,24 @@ fn prepare(run: &RunContext, spare: Member, image: &Image, stream: Option<&mut S
     let disks = &run.environment.disk;
     disks.roll_back(FAULT, spare, image);
     let Some(stream) = stream else { return "no damage".to_owned() };
-    let class = [FileClass::State, FileClass::State, FileClass::Wal, FileClass::Any]
-        [stream.below(4) as usize];
+    let (class, files) = match stream.below(4) {
+        0 | 1 => (FileClass::State, "state"),
+        2 => (FileClass::Wal, "WAL"),
+        _ => (FileClass::Any, "any kind"),
+    };
     let count = 1 << stream.below(6);
     match stream.below(6) {
         0 => {
             disks.lose(FAULT, spare, class);
-            format!("lost files ({class:?})")
+            format!("lost files ({files})")
         }
         1 => {
             disks.break_sectors(FAULT, spare, class, count);
-            format!("{count} bad sectors ({class:?})")
+            format!("{count} bad sectors ({files})")
         }
         _ => {
             disks.rot(FAULT, spare, class, count);
-            format!("{count} flipped bits ({class:?})")
+            format!("{count} flipped bits ({files})")
         }
     }
 }
@@ -100,5 +103,5 @@ fn difference(
         modified > true_modified || modified == true_modified && value != true_value
     };
     let (key, ..) = held.iter().find(is_invented)?;
-    Some(format!("holds a version of {key:?} that the cluster did not have at revision {revision}"))
+    Some(format!("holds a version of {key} that the cluster did not have at revision {revision}"))
 }

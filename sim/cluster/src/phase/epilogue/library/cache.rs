@@ -15,6 +15,7 @@ use mettle_scenarios::checks;
 use crate::phase::epilogue::baseline;
 use crate::phase::epilogue::keys::{self, Keys, PREFIXES, contains, covers};
 use crate::phase::epilogue::rig::{Checked, Rig, ensure};
+use crate::show::Show as _;
 
 const STEPS: usize = 16;
 /// Above the size of all keys, and below that of all their versions.
@@ -49,7 +50,8 @@ pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
     ensure!(
         rig,
         matches!(early, Err(Error::NotLoaded)),
-        "a cache served a read before its list: {early:?}"
+        "a cache served a read before its list: {}",
+        early.show()
     );
     let (informer, informed) = (Informer::new(&cache), BTreeMap::new());
     let mut session = Session {
@@ -116,10 +118,11 @@ impl Session<'_> {
         let (before, is_cached) = (self.keys.list(&range), covers(self.cache.range(), &range));
         write(rig, &mut self.keys).await?;
         rig.tap.take("Range");
+        let about = format!("of a cache: {}", range.show());
         match self.cache.list(range.clone(), Serializable).await {
             Err(Error::NotCached) if !is_cached => {}
             result => rig.same(
-                "serializable list of a cache",
+                &format!("serializable list {about}"),
                 &Some(result?.value),
                 &is_cached.then_some(before),
             )?,
@@ -129,17 +132,17 @@ impl Session<'_> {
         rig.drop_soon(held.take_if(|_| !rig.one_in(40)));
         match rig.below(3) {
             0 => rig.same(
-                "linearizable count of a cache",
+                &format!("linearizable count {about}"),
                 &self.cache.count(range, Linearizable).await?.value,
                 &(expected.len() as u64),
             )?,
             1 => rig.same(
-                "linearizable get of a cache",
+                &format!("linearizable get {about}"),
                 &self.cache.get(range.key.clone(), Linearizable).await?.value,
                 &self.keys.find(&range.key),
             )?,
             _ => rig.same(
-                "linearizable list of a cache",
+                &format!("linearizable list {about}"),
                 &self.cache.list(range, Linearizable).await?.value,
                 &expected,
             )?,
@@ -223,7 +226,9 @@ impl Session<'_> {
                 Err(Error::Compacted) if from < self.kept_from => continue,
                 batches => batches?.into_iter().flat_map(|it| it.events).collect(),
             };
-            rig.same("events of a cache's watcher", &events, &self.keys.events(&range, from))?;
+            let what =
+                format!("events of a cache's watcher: {} from revision {from}", range.show());
+            rig.same(&what, &events, &self.keys.events(&range, from))?;
             self.watchers.push((watcher, range, from.max(next)));
         }
         Ok(())
@@ -260,7 +265,8 @@ impl Session<'_> {
                 ensure!(
                     rig,
                     matches!(read, Err(Error::TooLarge(_))),
-                    "a cache exceeds its limit: a count returned {read:?}"
+                    "a cache exceeds its limit: a count returned {}",
+                    read.show()
                 );
                 Ok(())
             })

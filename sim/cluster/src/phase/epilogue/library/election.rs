@@ -10,6 +10,7 @@ use super::requests::is_truthful;
 use crate::phase::epilogue::keys;
 use crate::phase::epilogue::rig::{Checked, Rig, ensure};
 use crate::phase::epilogue::tap::Mishap;
+use crate::show::Show as _;
 
 const NAME: &str = "~election";
 const TTL_UNITS: u32 = 3;
@@ -36,7 +37,8 @@ pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
     ensure!(
         rig,
         matches!(&repeated, Outcome::Conflict(it) if it.value.is_some()),
-        "a fenced write ignored its conflict: {repeated:?}"
+        "a fenced write ignored its conflict: ~fenced got {}",
+        repeated.show()
     );
     // The others bypass the tap, so that they survive its outage.
     let direct = Client::with_channels(
@@ -67,7 +69,8 @@ pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
         ensure!(
             rig,
             matches!(result, Err(Error::NotLeader)),
-            "a candidate without a key did not fail: {result:?}"
+            "a candidate without a key did not fail: {}",
+            result.show()
         );
         return Ok(());
     }
@@ -105,7 +108,8 @@ async fn depose(rig: &Rig, leader: Leadership, key: &KeyValue) -> Checked<u32> {
             ensure!(
                 rig,
                 matches!(written, Err(Error::NotLeader)),
-                "a deposed leader's write was not rejected: {written:?}"
+                "a deposed leader's write was not rejected: ~deposed got {}",
+                written.show()
             );
             Ok(2)
         }
@@ -162,7 +166,8 @@ impl Candidate {
         ensure!(
             rig,
             result.is_none(),
-            "a campaign ended while an earlier candidate led: {result:?}"
+            "a campaign ended while an earlier candidate led: {}",
+            result.show()
         );
         Ok(())
     }

@@ -7,6 +7,7 @@ use crate::phase::epilogue::keys::{self, get};
 use crate::phase::epilogue::rig::{Checked, Rig, ensure};
 use crate::phase::epilogue::tap::{self, Mishap};
 use crate::phase::epilogue::user::{KEPT, LOST, User};
+use crate::show::{Show as _, list};
 
 const KEY: &str = "~retry";
 
@@ -43,7 +44,9 @@ pub(in crate::phase::epilogue) async fn retry(rig: &Rig) -> Checked {
             matches!(result, Err(Error::Failed(_)))
                 && took >= rig.options().retry_for
                 && attempts < 10 * took.as_secs(),
-            "the library did not retry for its time, with a backoff: {result:?} after {took:?} and {attempts} attempts"
+            "the library did not retry for its time, with a backoff: {} after {} ms and {attempts} attempts",
+            result.show(),
+            took.as_millis()
         );
     }
     Ok(())
@@ -59,7 +62,8 @@ pub(super) fn is_truthful(rig: &Rig, mishap: Mishap, result: &Result<Outcome, Er
     ensure!(
         rig,
         is_right,
-        "the library misreported or repeated a write: {result:?} after {mishap:?}"
+        "the library misreported or repeated a write: {} after {mishap}",
+        result.show()
     );
     Ok(())
 }
@@ -70,7 +74,8 @@ fn moved_once(rig: &Rig, method: &str, mishap: Mishap) -> Checked {
     ensure!(
         rig,
         has_moved,
-        "the library did not retry once on the next endpoint: {method} with {mishap:?} went to {ports:?}"
+        "the library did not retry once on the next endpoint: {method} with {mishap} went to the ports {}",
+        list(ports.iter().map(u16::to_string))
     );
     Ok(())
 }
@@ -90,7 +95,8 @@ pub(in crate::phase::epilogue) async fn log_in(rig: &Rig) -> Checked {
     ensure!(
         rig,
         is_denied,
-        "the library did not act as its user: a forbidden write returned {denied:?}"
+        "the library did not act as its user: a forbidden write of {KEPT} by user {NAME} returned {}",
+        denied.show()
     );
     let revision = rig.put(LOST.0, "").await?;
     rig.eventually(6, || async move {
@@ -105,7 +111,12 @@ pub(in crate::phase::epilogue) async fn log_in(rig: &Rig) -> Checked {
     user.revoke().await?;
     rig.eventually(6, || async move {
         let read = cache.get(LOST.0, Consistency::Serializable).await;
-        ensure!(rig, read.is_err(), "a cache serves keys that its user may no longer read");
+        ensure!(
+            rig,
+            read.is_err(),
+            "a cache serves keys that its user may no longer read: {} for user {NAME}",
+            LOST.0
+        );
         Ok(())
     })
     .await

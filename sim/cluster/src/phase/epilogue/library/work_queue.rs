@@ -1,6 +1,7 @@
 //! Random producers and workers on a small work queue, compared with a model of the manual.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
@@ -9,6 +10,7 @@ use mettle_client::{QueueOptions, WorkQueue};
 use mettle_scenarios::time::MILLISECOND;
 
 use crate::phase::epilogue::rig::{Checked, Rig, ensure};
+use crate::show::list;
 
 const STEPS: usize = 300;
 const KEYS_MAX: usize = 3;
@@ -17,13 +19,24 @@ const RETRY_MAX_NS: u64 = 25 * MILLISECOND;
 /// The resolution of timers.
 const SLACK_NS: u64 = 2 * MILLISECOND;
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Model {
     /// When each key is due (ns), once no worker has it.
     due: BTreeMap<u64, u64>,
     running: Vec<u64>,
     /// The consecutive failures of every key in the queue.
     failures: BTreeMap<u64, u32>,
+}
+
+impl fmt::Display for Model {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let keys = self.failures.iter().map(|(key, failures)| {
+            let running = if self.running.contains(key) { " running" } else { "" };
+            let due = self.due.get(key).map(|ns| format!(" due at {ns} ns")).unwrap_or_default();
+            format!("{key}{running}{due} after {failures} failures")
+        });
+        write!(f, "a queue with the keys {}", list(keys))
+    }
 }
 
 impl Model {
@@ -85,7 +98,7 @@ pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
             ensure!(
                 rig,
                 is_added == model.has_room(adding),
-                "a work queue misapplied its limit: key {adding} in {model:?}"
+                "a work queue misapplied its limit: key {adding} in {model}"
             );
             if is_added {
                 model.add(adding);
@@ -97,7 +110,7 @@ pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
             ensure!(
                 rig,
                 model.is_due(key, now_ns + SLACK_NS),
-                "a work queue gave out a key that is not due: {key} at {now_ns} ns in {model:?}"
+                "a work queue gave out a key that is not due: {key} at {now_ns} ns in {model}"
             );
             model.due.remove(&key);
             model.running.push(key);
@@ -105,7 +118,7 @@ pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
         }
         let is_late =
             !workers.is_empty() && model.due.keys().any(|it| model.is_due(*it, now_ns - SLACK_NS));
-        ensure!(rig, !is_late, "a worker waits although a key is due: at {now_ns} ns in {model:?}");
+        ensure!(rig, !is_late, "a worker waits although a key is due: at {now_ns} ns in {model}");
     }
     Ok(())
 }

@@ -12,6 +12,7 @@ use crate::phase::epilogue::keys::get;
 use crate::phase::epilogue::line::Line;
 use crate::phase::epilogue::rig::{Checked, Rig, ensure};
 use crate::phase::epilogue::tap::Mishap;
+use crate::show::{Show as _, list};
 use crate::target::ProxyOptions;
 
 const KEY: &str = "~failure";
@@ -55,7 +56,7 @@ pub(in crate::phase::epilogue) async fn forward(rig: &Rig) -> Checked {
         .into_inner()
         .members;
     let is_alone = matches!(&members[..], [it] if it.client_urls == [URL]);
-    ensure!(rig, is_alone == advertises, "wrong member list of the proxy: {members:?}");
+    ensure!(rig, is_alone == advertises, "wrong member list of the proxy: {}", members.show());
     for _ in 0..4 {
         let (method, mishap) = (rig.pick(&["Put", "Txn", "LeaseGrant"]), rig.pick(Mishap::ALL));
         rig.tap.fail(method, mishap);
@@ -63,7 +64,7 @@ pub(in crate::phase::epilogue) async fn forward(rig: &Rig) -> Checked {
         ensure!(
             rig,
             result.is_err() && sent.len() == 1,
-            "the proxy hid the failure of a write: {method} with {mishap:?} was sent {} times",
+            "the proxy hid the failure of a write: {method} with {mishap} was sent {} times",
             sent.len()
         );
         let headers =
@@ -71,8 +72,8 @@ pub(in crate::phase::epilogue) async fn forward(rig: &Rig) -> Checked {
         ensure!(
             rig,
             headers == [true, true, true, false],
-            "the proxy forwarded the wrong headers: {:?}",
-            sent[0].headers
+            "the proxy forwarded the wrong headers: {method} has {}",
+            list(sent[0].headers.keys().map(ToString::to_string))
         );
         write(rig, &line, method).await?;
         match mishap {
@@ -81,7 +82,7 @@ pub(in crate::phase::epilogue) async fn forward(rig: &Rig) -> Checked {
                 ensure!(
                     rig,
                     has_moved,
-                    "the proxy stayed with a member that had failed a request: {mishap:?}"
+                    "the proxy stayed with a member that had failed a request: {mishap}"
                 );
             }
             // The proxy's own requests have failed too, and may change its member at any time.
@@ -106,13 +107,14 @@ pub(in crate::phase::epilogue) async fn outage(rig: &Rig) -> Checked {
         &StatusCode::SERVICE_UNAVAILABLE,
     )?;
     let read = rig.within(4, "the failure of a read", line.kv().range(get(KEY))).await?;
-    ensure!(rig, read.is_err(), "the proxy served a read while its cache was disconnected");
+    ensure!(rig, read.is_err(), "the proxy served a read while its cache was disconnected: {KEY}");
     let ended =
         rig.within(6, "the end of a stream that requires a leader", impatient.message()).await?;
     ensure!(
         rig,
         ended.is_err(),
-        "a stream that requires a leader did not fail without one: {ended:?}"
+        "a stream that requires a leader did not fail without one: the watcher of {KEY} got {}",
+        ended.show()
     );
     let revision = rig.put(KEY, "during").await?;
     rig.tap.set_down(false);

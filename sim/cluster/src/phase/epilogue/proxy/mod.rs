@@ -20,6 +20,7 @@ use super::line::Line;
 use super::rig::{Checked, Rig};
 use super::tap;
 use crate::client::ClientProcesses;
+use crate::show::Show as _;
 use crate::target::{LinkedProxy, ProxyOptions};
 
 pub(super) const PROXY: ClientNumber = ClientNumber::auxiliary(58);
@@ -63,6 +64,11 @@ fn spawn(rig: &Rig, config: ProxyOptions) {
 
 /// Starts a proxy, and returns a connection to it once it is healthy.
 pub(super) async fn start(rig: &Rig, config: ProxyOptions) -> Checked<Line> {
+    let (prefix, namespace) = (config.cache_prefix.show(), config.namespace.show());
+    rig.run
+        .transcript()
+        .step(format!("start a proxy with cache prefix {prefix} and namespace {namespace}"));
+    rig.tap.set_caller(PROXY);
     spawn(rig, config);
     rig.pause(1).await;
     let line = connect(rig);
@@ -71,7 +77,7 @@ pub(super) async fn start(rig: &Rig, config: ProxyOptions) -> Checked<Line> {
 }
 
 fn connect(rig: &Rig) -> Line {
-    Line::new(&rig.env, Host::Client(PROXY), CLIENT_PORT)
+    rig.connect(Host::Client(PROXY), CLIENT_PORT)
 }
 
 /// Returns how many requests with this tag the proxy has forwarded since the last such call.

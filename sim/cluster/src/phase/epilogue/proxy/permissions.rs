@@ -9,10 +9,13 @@ use crate::phase::epilogue::keys::{self, Keys, contains, covers, get};
 use crate::phase::epilogue::line::Line;
 use crate::phase::epilogue::rig::{Checked, Rig, ensure};
 use crate::phase::epilogue::user::{KEPT, LOST, PREFIX, User};
+use crate::show::Show as _;
 use crate::target::ProxyOptions;
 
+const USER: &str = "proxy-caller";
+
 pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
-    let Some(mut user) = User::add(rig, "proxy-caller").await? else { return Ok(()) };
+    let Some(mut user) = User::add(rig, USER).await? else { return Ok(()) };
     let config =
         ProxyOptions { cache_prefix: PREFIX.into(), has_certificate: true, ..super::config(rig) };
     let anonymous = super::start(rig, config).await?;
@@ -25,7 +28,8 @@ pub(in crate::phase::epilogue) async fn run(rig: &Rig) -> Checked {
         anonymous.kv().put(put).await.is_ok(),
         anonymous.watch(&[KEPT]).await.is_ok(),
     ];
-    rig.same("success of an anonymous read, write and watch", &served, &[false; 3])?;
+    let what = format!("success of an anonymous read, write and watch of {KEPT}");
+    rig.same(&what, &served.to_vec(), &vec![false; 3])?;
     let line =
         anonymous.with(rig.pick(&["token", "authorization"]), &user.token(&anonymous).await?);
     let result = as_user(rig, &mut user, &line).await;
@@ -50,7 +54,8 @@ async fn enable_again(rig: &Rig, user: &mut User, anonymous: &Line) -> Checked {
     ensure!(
         rig,
         ended.is_err(),
-        "an anonymous watcher of the proxy outlived AuthEnable: {ended:?}"
+        "an anonymous watcher of the proxy outlived AuthEnable: the watcher of {KEPT} got {}",
+        ended.show()
     );
     Ok(())
 }
@@ -65,11 +70,20 @@ async fn as_user(rig: &Rig, user: &mut User, line: &Line) -> Checked {
                 result => result.map(|_| true)?,
             };
             let may_read = range == KeyRange::key(KEPT) || covers(&keys::whole(LOST), &range);
-            rig.same(&format!("permission for a cached read: {range:?}"), &is_allowed, &may_read)?;
+            rig.same(
+                &format!("permission for a cached read: {} by user {USER}", range.show()),
+                &is_allowed,
+                &may_read,
+            )?;
         }
     }
     let is_created = line.watch(&[LOST.1]).await.is_ok();
-    ensure!(rig, !is_created, "the proxy created a watcher without permission");
+    ensure!(
+        rig,
+        !is_created,
+        "the proxy created a watcher without permission: {} for user {USER}",
+        LOST.1
+    );
     let mut stream = line.watch(&[LOST.0, KEPT, LOST.0]).await?;
     if rig.one_in(2) {
         rig.put(KEPT, "before").await?;
@@ -84,7 +98,12 @@ async fn as_user(rig: &Rig, user: &mut User, line: &Line) -> Checked {
         due.push((1, false));
     }
     let is_served = line.kv().range(get(LOST.0)).await.is_ok();
-    ensure!(rig, !is_served, "the proxy served a read after its permission was revoked");
+    ensure!(
+        rig,
+        !is_served,
+        "the proxy served a read after its permission was revoked: {} for user {USER}",
+        LOST.0
+    );
     while !due.is_empty() {
         let response = match rig
             .within(4, "the cancellation of a watcher that lost access", stream.message())
@@ -101,7 +120,10 @@ async fn as_user(rig: &Rig, user: &mut User, line: &Line) -> Checked {
         ensure!(
             rig,
             due.contains(&kind),
-            "wrong watch response of the proxy after a revocation: {response:?}"
+            "wrong watch response of the proxy after a revocation: user {USER} may no longer read {}, and its watcher {} got {}",
+            keys::whole(LOST).show(),
+            response.watch_id,
+            response.show()
         );
         due.retain(|it| *it != kind);
     }

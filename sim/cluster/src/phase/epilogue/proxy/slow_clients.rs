@@ -76,7 +76,9 @@ async fn reserves(rig: &Rig, line: &Line, expected: std::ops::RangeInclusive<usi
     ensure!(
         rig,
         expected.contains(&found),
-        "wrong reservation of the proxy: {found} bytes, expected {expected:?}"
+        "wrong reservation of the proxy: {found} bytes, expected {} to {}",
+        expected.start(),
+        expected.end()
     );
     Ok(())
 }

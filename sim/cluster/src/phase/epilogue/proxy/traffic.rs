@@ -10,6 +10,7 @@ use super::{TAG, forwarded};
 use crate::phase::epilogue::keys::{self, Keys, PREFIXES, contains, covers};
 use crate::phase::epilogue::line::Line;
 use crate::phase::epilogue::rig::{Checked, Rig};
+use crate::show::Show as _;
 use crate::target::ProxyOptions;
 
 const STEPS: usize = 24;
@@ -120,7 +121,7 @@ impl Reader<'_> {
         let found = self.line.kv().range(read.clone()).await?.into_inner();
         let expected =
             pb::RangeResponse { header: found.header, ..keys.read(rig, read.clone()).await? };
-        rig.same(&format!("response of the proxy to a read: {read:?}"), &found, &expected)?;
+        rig.same(&format!("response of the proxy to a read: {}", read.show()), &found, &expected)?;
         let range = KeyRange { key: read.key.clone(), range_end: read.range_end.clone() };
         if rig.one_in(8) {
             let (mut chunks, mut kvs) =
@@ -146,7 +147,7 @@ impl Reader<'_> {
         let expected = usize::from(read != plain || !covers(&self.cached, &range));
         rig.run.count_case(checks::PROXY_CACHES);
         rig.same(
-            &format!("number of forwarded reads: {read:?}"),
+            &format!("number of forwarded reads: {}", read.show()),
             &forwarded(rig, "Range", "read"),
             &expected,
         )

@@ -13,7 +13,8 @@ use tonic::Streaming;
 
 use crate::phase::epilogue::keys::{self, Keys, contains, covers, revision_of};
 use crate::phase::epilogue::line::Line;
-use crate::phase::epilogue::rig::{Checked, Rig, ensure};
+use crate::phase::epilogue::rig::{Checked, Failure, Rig, ensure};
+use crate::show::{Show as _, list};
 
 pub(super) struct WatchStream<'r> {
     rig: &'r Rig,
@@ -104,7 +105,8 @@ impl<'r> WatchStream<'r> {
             ensure!(
                 rig,
                 response.canceled && response.watch_id == watch_id,
-                "the proxy did not cancel a watcher: {watch_id} got {response:?}"
+                "the proxy did not cancel a watcher: {watch_id} got {}",
+                response.show()
             );
             self.watchers.remove(&watch_id);
         // A watcher that starts in the future suppresses progress notifications.
@@ -119,7 +121,13 @@ impl<'r> WatchStream<'r> {
             let is_true = !response.canceled
                 && !response.created
                 && self.watchers.values_mut().all(|it| it.accept(keys, &response));
-            ensure!(rig, is_true, "the proxy reported progress before its events: {response:?}");
+            ensure!(
+                rig,
+                is_true,
+                "the proxy reported progress before its events: {}; {}",
+                response.show(),
+                self.watchers()
+            );
         }
         Ok(())
     }
@@ -154,7 +162,9 @@ impl<'r> WatchStream<'r> {
         ensure!(
             rig,
             response.created && response.canceled != is_valid && is_new,
-            "wrong response of the proxy to a new watcher: {request:?} got {response:?} after a write at revision {written}"
+            "wrong response of the proxy to a new watcher: {} got {} after a write at revision {written}",
+            request.show(),
+            response.show()
         );
         let from = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
         self.watchers
@@ -180,7 +190,17 @@ impl<'r> WatchStream<'r> {
                 }
             }
         };
-        rig.within(6, what, response).await?
+        let result = rig.within(6, what, response).await;
+        result.and_then(|it| it).map_err(|it| self.add_watchers(it))
+    }
+
+    fn watchers(&self) -> String {
+        let watchers = self.watchers.iter().map(|(id, it)| format!("{id} {}", it.request.show()));
+        format!("the stream has the watchers {}", list(watchers))
+    }
+
+    fn add_watchers(&self, failure: Failure) -> Failure {
+        Failure { reason: format!("{}; {}", failure.reason, self.watchers()), ..failure }
     }
 
     /// Checks the next response. Returns it if it is the response to a request.
@@ -192,7 +212,9 @@ impl<'r> WatchStream<'r> {
         }
         let Some(watcher) = self.watchers.get_mut(&response.watch_id) else {
             return Err(format!(
-                "the proxy responded to a watcher that does not exist: {response:?}"
+                "the proxy responded to a watcher that does not exist: watcher {} got {}",
+                response.watch_id,
+                response.show()
             )
             .into());
         };
@@ -203,9 +225,11 @@ impl<'r> WatchStream<'r> {
         ensure!(
             rig,
             !is_oversized && watcher.accept(keys, &response),
-            "wrong watch response of the proxy: {:?} got {response:?}, and {:?} is due",
-            watcher.request,
-            watcher.due(keys).first()
+            "wrong watch response of the proxy: watcher {} {} got {}; its next event is {}",
+            response.watch_id,
+            watcher.request.show(),
+            response.show(),
+            watcher.due(keys).first().show()
         );
         Ok(None)
     }
@@ -226,12 +250,14 @@ impl<'r> WatchStream<'r> {
                 ensure!(
                     rig,
                     response.is_none(),
-                    "the proxy responded without a request: {response:?}"
+                    "the proxy responded without a request: {}",
+                    response.show()
                 );
             }
             Ok(())
         };
-        rig.within(8, what, all).await?
+        let result = rig.within(8, what, all).await;
+        result.and_then(|it| it).map_err(|it| self.add_watchers(it))
     }
 }
 

@@ -12,6 +12,7 @@ use mettle_client::{KeyRange, KeyValue};
 use crate::phase::epilogue::keys::{self, Keys, PREFIXES, contains};
 use crate::phase::epilogue::line::Line;
 use crate::phase::epilogue::rig::{Checked, Rig};
+use crate::show::Show as _;
 
 pub(super) struct Writer<'r> {
     rig: &'r Rig,
@@ -74,10 +75,14 @@ impl<'r> Writer<'r> {
         } else {
             self.in_txn(keys, Request::RequestPut(put)).await?.pop()
         };
-        rig.same("prev_kv of a put through the proxy", &previous, &keys.find(&key))?;
+        rig.same(
+            &format!("prev_kv of a put through the proxy: {}", key.show()),
+            &previous,
+            &keys.find(&key),
+        )?;
         keys.refresh(rig).await?;
         rig.same(
-            "value after a put through the proxy",
+            &format!("value after a put through the proxy: {}", key.show()),
             &keys.find(&key).map(|it| it.value),
             &Some(value),
         )
@@ -94,7 +99,11 @@ impl<'r> Writer<'r> {
         };
         let (deleted, kept): (Vec<_>, _) =
             keys.list(&all).into_iter().partition(|it| contains(&range, &it.key));
-        rig.same("prev_kvs of a delete through the proxy", &previous, &deleted)?;
+        rig.same(
+            &format!("prev_kvs of a delete through the proxy: {}", range.show()),
+            &previous,
+            &deleted,
+        )?;
         keys.refresh(rig).await?;
         rig.same("keys after a delete through the proxy", &keys.list(&all), &kept)
     }

@@ -8,7 +8,6 @@ mod queue;
 mod waiters;
 
 use std::collections::BTreeMap;
-use std::fmt::Debug;
 
 use mettle_checker::history::{LeaseTimeToLiveRequest, Request, Response};
 use mettle_checker::model::Span;
@@ -19,6 +18,7 @@ use super::actor::Actor;
 use crate::client::Credentials;
 use crate::generator::access::contest::Move;
 use crate::generator::build;
+use crate::show::Show;
 use queue::Keys;
 
 /// The second name queues within the first. The keys of the others lie right after and right before that queue.
@@ -186,7 +186,9 @@ impl Contest {
             let (what, [is, expected]) =
                 (self.actor.describe(what), [&actual, expected].map(|it| it.0.get(key)));
             let reason = format!(
-                "a contender's key is wrong: after {what}, {key} is {is:?}; expected {expected:?}"
+                "a contender's key is wrong: after {what}, {key} is {}; expected {}",
+                is.show(),
+                expected.show()
             );
             return Err(self.fail(checks::LOCK_KEYS, reason));
         }
@@ -208,7 +210,7 @@ impl Contest {
     }
 
     /// Compares a response with the model's. A difference counts only if nothing else has changed the keys.
-    async fn compare<T: Debug + PartialEq>(
+    async fn compare<T: Show + PartialEq>(
         &mut self,
         what: &str,
         actual: T,
@@ -220,7 +222,7 @@ impl Contest {
         }
         self.expect("a read", &self.keys.clone()).await?;
         self.rule_out_expiry().await?;
-        let reason = format!("{what} returned {actual:?}; expected {expected:?}");
+        let reason = format!("{what} returned {}; expected {}", actual.show(), expected.show());
         Err(self.fail(checks::LOCK_RESPONSE, reason))
     }
 

@@ -1,7 +1,5 @@
 //! Root changes the tenant's users and roles, and reads them back at another member.
 
-use std::fmt::Debug;
-
 use futures_util::future::join_all;
 use mettle_api::authpb::UserAddOptions;
 use mettle_api::etcdserverpb as pb;
@@ -12,6 +10,7 @@ use super::Tenant;
 use super::policy::{NO_ROLE, NO_USER, span};
 use crate::client::accounts::{self, password, permission, set_password};
 use crate::generator::access::tenant::{Edit, ROOT_ROLE, grant};
+use crate::show::Show;
 use crate::workload::access::actor::Actor;
 
 /// A bcrypt hash of password 0, in base64.
@@ -19,7 +18,7 @@ const HASH: &str =
     "JDJhJDA0JGFiY2RlZmdoaWprbG1ub3BxcnN0dXV6M0FONDRDMFM0RUo1LzN1V09TVmF3SWhRNC5KSkVP";
 
 /// Compares a response of the Auth service with the model's. Returns an error that only a fault explains.
-pub(super) fn compare<T: Debug + PartialEq>(
+pub(super) fn compare<T: Show + PartialEq>(
     root: &Actor,
     what: &str,
     expected: &Result<T, &str>,
@@ -36,7 +35,7 @@ pub(super) fn compare<T: Debug + PartialEq>(
         result => result.map_err(|_| &*message),
     };
     let what = root.describe(what);
-    let reason = format!("{what} returned {actual:?}; expected {expected:?}");
+    let reason = format!("{what} returned {}; expected {}", actual.show(), expected.show());
     root.run.verify(checks::AUTH_RESPONSE, actual == *expected, reason);
     Ok(())
 }
@@ -117,7 +116,7 @@ impl Tenant {
             (before.auth_revision + u64::from(expected == Ok(true)), after.auth_revision);
         let reason = format!(
             "AuthStatus is wrong after {}: it has revision {actual} and enabled = {}; expected {least} and true",
-            root.describe(&format!("{edit:?}")),
+            root.describe(&self.policy.describe_edit(edit)),
             after.enabled
         );
         let is_right = actual == least || actual > least && !is_alone;
@@ -133,7 +132,7 @@ impl Tenant {
         expected: Result<bool, &str>,
     ) -> Result<(), Status> {
         let (root, name, role) = (self.actor.root(), self.user_name(user), self.role_name(role));
-        let what = format!("{edit:?} (user {name}, role {role})");
+        let what = format!("{} (user {name}, role {role})", self.policy.describe_edit(edit));
         macro_rules! send {
             ($request:expr) => {
                 root.change_policy($request).await.map(drop)
@@ -187,7 +186,12 @@ impl Tenant {
         let found = root.call(pb::AuthUserGetRequest { name: self.user_name(user) }).await;
         let expected = policy.users.get(&user).ok_or(NO_USER);
         let expected = expected.map(|it| it.roles.iter().map(|it| self.role_name(*it)).collect());
-        compare(&root, "UserGet", &expected, found.map(|it| it.roles))?;
+        compare(
+            &root,
+            &format!("UserGet of {}", self.user_name(user)),
+            &expected,
+            found.map(|it| it.roles),
+        )?;
         let role = role % ROOT_ROLE;
         let found = root.call(pb::AuthRoleGetRequest { role: self.role_name(role) }).await;
         let found = found.map(|it| {
@@ -203,6 +207,6 @@ impl Tenant {
                 .map(|(range, it)| permission(it.1 as i32, [&range.key[..], &range.range_end]))
                 .collect()
         });
-        compare(&root, "RoleGet", &expected, found)
+        compare(&root, &format!("RoleGet of {}", self.role_name(role)), &expected, found)
     }
 }

@@ -138,14 +138,44 @@ impl Policy {
         (0..count).filter_map(widest).collect()
     }
 
+    pub(super) fn describe_edit(&self, edit: Edit) -> String {
+        let range = |keys| span(&self.prefix, keys);
+        match edit {
+            Edit::AddUser => "UserAdd".to_owned(),
+            Edit::AddUserWithoutPassword => "UserAdd without a password".to_owned(),
+            Edit::DeleteUser => "UserDelete".to_owned(),
+            Edit::SetPassword(number) => format!("UserChangePassword to password {number}"),
+            Edit::SetHash => "UserChangePassword to a hash".to_owned(),
+            Edit::ClearPassword => "UserChangePassword to none".to_owned(),
+            Edit::GrantRole => "UserGrantRole".to_owned(),
+            Edit::RevokeRole => "UserRevokeRole".to_owned(),
+            Edit::AddRole => "RoleAdd".to_owned(),
+            Edit::DeleteRole => "RoleDelete".to_owned(),
+            Edit::Grant(keys, mode) => {
+                format!("RoleGrantPermission to {} {}", mode_name(mode), range(keys))
+            }
+            Edit::Revoke(keys) => format!("RoleRevokePermission of {}", range(keys)),
+        }
+    }
+
     pub(super) fn describe(&self, user: Option<u8>) -> String {
         let role = |role: &u8| {
             let Some(granted) = self.roles.get(role) else { return "root".to_owned() };
-            let all: Vec<_> =
-                granted.iter().map(|(range, (_, it))| format!("{it:?} {range}")).collect();
+            let all: Vec<_> = granted
+                .iter()
+                .map(|(range, (_, it))| format!("{} {range}", mode_name(*it)))
+                .collect();
             format!("r{role} ({})", all.join(", "))
         };
         format!("Its roles: [{}]", self.roles_of(user).map(role).collect::<Vec<_>>().join("; "))
+    }
+}
+
+fn mode_name(mode: Mode) -> &'static str {
+    match mode {
+        Mode::Read => "read",
+        Mode::Write => "write",
+        Mode::Both => "read and write",
     }
 }
 

@@ -190,7 +190,7 @@ impl Tenant {
                 allows(Mode::Read),
             ),
         };
-        let what = format!("{} (the lease has {keys:?})", describe(&request));
+        let what = format!("{} (the lease has {})", describe(&request), keys.join(" and "));
         let revokes = matches!(request, Request::LeaseRevoke(_));
         let result = self.actor.send(request).await;
         if !(revokes && result.is_ok()) {

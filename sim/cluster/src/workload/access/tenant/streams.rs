@@ -108,7 +108,7 @@ impl Tenant {
             self.verify(
                 checks::AUTH_STREAMS,
                 holds,
-                format!("{what}: {stream}, after {edit:?}. {roles}"),
+                format!("{what}: {stream}, after {}. {roles}", self.policy.describe_edit(edit)),
             );
         };
         let is_overdue = |it: &Status| {
