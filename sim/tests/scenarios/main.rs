@@ -8,6 +8,7 @@
     reason = "this program is not simulated; it starts those that are"
 )]
 
+mod after_history;
 mod builds;
 mod commands;
 mod executables;
@@ -59,6 +60,7 @@ fn fast() -> Vec<Test> {
         Test::new("commands::the scenario guide works", guide::first_scenario),
         Test::new("commands::a slow request is refused", simulator::refuses_a_slow_request),
         Test::new("commands::a fork keeps earlier events", why::fork_keeps_earlier_events),
+        Test::new("commands::the epilogue and the drills are shown", after_history::are_shown),
         Test::new("keys::every key has a row", keys::all_have_a_row),
         Test::new("keys::input that never runs is unknown", keys::unrun_input_is_unknown),
         Test::new("regions::a write takes one round trip", regions::writes_take_one_round_trip),
@@ -115,6 +117,9 @@ fn searches() -> Vec<Test> {
     let mut tests = vec![
         Test::new("search::the example of README works", guide::first_failure),
         Test::new("search::a shrunk run is minimal", shrunk::is_needed),
+        Test::new("search::a failure in the epilogue shrinks", || {
+            after_history::shrinks("S76", "0 faults, 1 epilogue test, 0 op", "progress_request")
+        }),
         Test::new("search::stale plans are renewed", saved_plans::are_renewed),
     ];
     for session in &commands::SEARCHES {

@@ -54,8 +54,8 @@ function toldWhy() {
     told.append(" ", show);
   }
   const [past, future] = events;
-  return [told, make("details", {}, make("summary", { textContent: "Events around that time" }),
-    make("pre", { className: "mono", textContent: [...past, ...(certain === null ? [] : ["---------- failure inevitable from here"]), ...future].join("\n") }))];
+  return [told, make("details", {}, make("summary", { textContent: `Events around ${certain ? "that time" : "the violation"}` }),
+    make("pre", { className: "mono", textContent: [...past, `---------- failure ${certain ? "inevitable from here" : "detected"}`, ...future].join("\n") }))];
 }
 function toldShrunk() {
   const { left, before, complete, page, checker } = SHRUNK;

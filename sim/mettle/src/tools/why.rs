@@ -77,9 +77,9 @@ impl Runner {
         let mut futures =
             Futures { runner: self, bucket: found.bucket(), limits: Limits::start(limit) };
         let cause = analyze(plan, &judged.strikes, end_ns, &mut futures)?;
-        let events = self
-            .run(&self.job_around(plan.clone(), Some(cause.certain_ns.unwrap_or(end_ns))))?
-            .events;
+        // Nothing happens at time zero.
+        let certain_ns = cause.certain_ns.filter(|at_ns| *at_ns > 0);
+        let events = self.run(&self.job_around(plan.clone(), certain_ns.or(Some(end_ns))))?.events;
         let mut data = serde_json::json!(cause);
         (data["checker"], data["shown_ns"], data["events"]) =
             (found.checker.clone().into(), found.at_ns.into(), serde_json::json!(events));
@@ -88,14 +88,12 @@ impl Runner {
         let mut lines = vec![
             format!("{}: {}", found.checker, found.reason),
             cause.describe(found.at_ns),
-            "\nevents around that time".to_owned(),
+            format!("\nevents around {}", certain_ns.map_or("the violation", |_| "that time")),
         ];
         lines.extend(
             before
                 .into_iter()
-                .chain(
-                    cause.certain_ns.map(|_| "---------- failure inevitable from here".to_owned()),
-                )
+                .chain(certain_ns.map(|_| "---------- failure inevitable from here".to_owned()))
                 .chain(after),
         );
         lines.push("\nfaults up to that time".to_owned());

@@ -15,8 +15,9 @@ use mettle_scenarios::tape::Step;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use super::part::{
-    BackgroundTraffic, Clients, FaultTimes, Faults, Gaps, Settings, Skipped, Steps, UnfiredFaults,
-    UnpinnedFaults, Watches, defaults, fault_ids, recent, shown_by, sparse, until, without,
+    BackgroundTraffic, Clients, FaultTimes, Faults, Gaps, LateSteps, Settings, Skipped, Steps,
+    UnfiredFaults, UnpinnedFaults, Watches, defaults, fault_ids, history_end_ns, idle, is_late,
+    recent, shown_by, sparse, until, without,
 };
 use super::search::{Number, Part, Search, Smallest, Stop};
 
@@ -42,6 +43,12 @@ const SEEDS: usize = 8;
 
 /// Time that a truncated run continues after the failure is expected (ns).
 const GRACE_NS: u64 = SECOND;
+
+/// The same for a failure after the history, whose time also depends on how long the cluster takes to converge.
+const LATE_GRACE_NS: u64 = 3 * SECOND;
+
+/// The durations of idle traffic that are tried before a failure after the history. Users take a while to set up.
+const IDLE_NS: [u64; 2] = [DURATION.least, 2 * SECOND];
 
 /// The converge deadline is lowered only if the converge phase takes longer than this (ns).
 pub const LONG_CONVERGE_NS: u64 = 10 * SECOND;
@@ -117,7 +124,12 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     // A `service.*` violation has its request's start time, but is detected only when the request ends.
     let is_service = bucket.checker.starts_with("service.");
     let waits_ns = if is_service { search.smallest.plan.traffic.deadline_ns + SECOND } else { 0 };
-    search.cut_runs_short(GRACE_NS + waits_ns);
+    if is_late(&search.smallest.found) {
+        search.cut_runs_short(LATE_GRACE_NS);
+        isolate(search)?;
+    } else {
+        search.cut_runs_short(GRACE_NS + waits_ns);
+    }
     if Faults.count(&search.smallest) > MANY_FAULTS {
         simplify(search)?;
     }
@@ -131,6 +143,16 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     let left = search.smallest.plan.clone();
     search.make_runs_whole()?;
     rounds(search, bucket, if search.smallest.plan == left { LATER_PIECES } else { usize::MAX })
+}
+
+/// Removes what precedes a failure in the epilogue or a drill. Their random choices do not depend on the traffic.
+fn isolate(search: &mut Search<'_>) -> Result<(), Stop> {
+    if search.take(IDLE_NS.len(), |from, place| idle(from, IDLE_NS[place]))?.is_none() {
+        search.take(1, |from, _| LateSteps.without(from, 0..0))?;
+    }
+    search.thin(&LateSteps, usize::MAX)?;
+    search.clear(&BackgroundTraffic)?;
+    search.lower(MEMBERS)
 }
 
 /// Tries the plan without faults, or with only the maintenance actions. This comes before the traffic is cut at the
@@ -190,6 +212,7 @@ fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(
         search.thin(&UnfiredFaults, most)?;
         search.thin(&UnpinnedFaults, most)?;
         search.thin(&Faults, most)?;
+        search.thin(&LateSteps, most)?;
         search.thin(&Clients, most)?;
         search.thin(&Steps, most)?;
         search.thin(&Watches, most)?;
@@ -242,7 +265,8 @@ fn remove_in_bulk(search: &mut Search<'_>) -> Result<(), Stop> {
 }
 
 fn takes_long(smallest: &Smallest) -> bool {
-    smallest.found.end_ns > smallest.plan.duration_ns + LONG_CONVERGE_NS
+    let Smallest { plan, found } = smallest;
+    history_end_ns(found).unwrap_or(found.end_ns) > plan.duration_ns + LONG_CONVERGE_NS
 }
 
 /// Returns the plan for a smaller cluster, if possible. Requests to removed members move to the remaining ones.

@@ -4,8 +4,10 @@
 //! reseeded ([`Fork`](mettle_world::stream::Fork)). The failure counts as inevitable from the earliest time at which all such
 //! continuations ("futures") fail the same way.
 //!
-//! A continuation injects no further faults. Otherwise a run with many faults would fail in every continuation, and the
-//! result would always be time zero. Network, disk and restart latencies vary, and so do elections after a restart.
+//! A continuation injects no further faults, and a drill takes no further step. Otherwise a run with many faults would
+//! fail in every continuation, and the result would always be time zero.
+//!
+//! Network, disk and restart latencies vary, and so do elections after a restart.
 //! Client operations keep their start times, which is precise enough.
 
 mod bisect;

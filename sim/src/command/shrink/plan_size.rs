@@ -2,15 +2,32 @@
 
 use std::fmt;
 
+use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL};
 use serde::Serialize;
 
 use super::super::sweep::count;
-use mettle_plans::shrink::Smallest;
+use mettle_plans::shrink::{FaultActivation, Smallest, fault_ids};
+
+const DRILL_STEP: &str = "drill step";
+const EPILOGUE_TEST: &str = "epilogue test";
+
+/// Returns the tests of the epilogue and the steps of drills that began before a failure, each with its noun.
+pub(super) fn late_steps(
+    strikes: &[FaultActivation],
+    failure_ns: Option<u64>,
+) -> impl Iterator<Item = (&'static str, &FaultActivation)> {
+    strikes.iter().filter(move |it| Some(it.start_ns) <= failure_ns).filter_map(|it| {
+        let test = EPILOGUE.step(&it.target).map(|_| EPILOGUE_TEST);
+        Some((test.or(RECOVERY_DRILL.step(&it.target).map(|_| DRILL_STEP))?, it))
+    })
+}
 
 /// The size of a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub(crate) struct PlanSize {
     pub(crate) faults: u64,
+    epilogue_tests: u64,
+    drill_steps: u64,
     pub(crate) operations: u64,
     clients: u64,
     members: u32,
@@ -32,8 +49,12 @@ impl PlanSize {
             }
             None => (found.operations, plan.traffic.clients),
         };
+        let steps =
+            |noun| late_steps(&found.strikes, found.at_ns).filter(|it| it.0 == noun).count();
         PlanSize {
-            faults: (plan.faults.len() + crate::planner::directed_tests(plan).len()) as u64,
+            faults: fault_ids(plan).len() as u64,
+            epilogue_tests: steps(EPILOGUE_TEST) as u64,
+            drill_steps: steps(DRILL_STEP) as u64,
             operations,
             clients,
             members: plan.members,
@@ -44,10 +65,16 @@ impl PlanSize {
 
 impl fmt::Display for PlanSize {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, ", count(self.faults, "fault"))?;
+        for (steps, noun) in [(self.epilogue_tests, EPILOGUE_TEST), (self.drill_steps, DRILL_STEP)]
+        {
+            if steps > 0 {
+                write!(f, "{}, ", count(steps, noun))?;
+            }
+        }
         write!(
             f,
-            "{}, {} by {}, {}, {:.1} s",
-            count(self.faults, "fault"),
+            "{} by {}, {}, {:.1} s",
             count(self.operations, "operation"),
             count(self.clients, "client"),
             count(self.members.into(), "member"),

@@ -14,7 +14,7 @@ use serde::Serialize;
 
 use super::super::report_dir::{absolute, add_to_page, folder_of, page_at, relative_path};
 use super::super::repro;
-use super::plan_size::PlanSize;
+use super::plan_size::{PlanSize, late_steps};
 use super::runs::Runs;
 use super::{report_plans, scenario_file, test_text};
 use crate::console::{self, Console};
@@ -136,7 +136,7 @@ impl Ending<'_> {
         runs.end();
         let repro = self.again(program);
         let mut page = head(&verdict, found);
-        let mut story = self.story(&strikes, console::width());
+        let mut story = self.story(&strikes, found.at_ns, console::width());
         page += &story;
         let started = super::super::sweep::count(runs.started, "run");
         let took = format!("{:.0} s, {started}", runs.clock.elapsed().as_secs_f64());
@@ -247,12 +247,14 @@ impl Ending<'_> {
     }
 
     /// Formats the sizes before and after, and a timeline of the remaining faults and operations.
-    fn story(&self, strikes: &[FaultActivation], width: usize) -> String {
+    fn story(&self, strikes: &[FaultActivation], failure_ns: Option<u64>, width: usize) -> String {
         let plan = &self.smallest.plan;
         let mut text = String::new();
         row(&mut text, "before", &PlanSize::of(self.begin).to_string());
         row(&mut text, "after", &PlanSize::of(&self.smallest).to_string());
         let mut lines = faults(plan, strikes);
+        let steps = late_steps(strikes, failure_ns);
+        lines.extend(steps.map(|(noun, it)| (it.start_ns, format!("{noun} {}", it.target))));
         let operations = operations(self.folder, plan);
         // After a complete search every remaining operation is needed, so list them all.
         if operations.len() <= LISTED_MAX || self.stopped.is_none() {
@@ -303,6 +305,7 @@ fn faults(plan: &Plan, strikes: &[FaultActivation]) -> Vec<(u64, String)> {
     };
     plan.faults
         .iter()
+        .filter(|it| it.fault.word() != mettle_kinds::released::EPILOGUE.name)
         .map(line)
         .chain(crate::planner::directed_tests(plan).into_iter().map(test))
         .collect()
@@ -318,7 +321,11 @@ fn operations(folder: &Path, plan: &Plan) -> Vec<(u64, String)> {
     };
     let line = |record: Record| {
         let (asked, answer) = (display::describe(&record), display::answer(&record));
-        (record.call_ns, format!("{asked} at m{}: {answer}", record.member))
+        let place = match record.member {
+            0 => "through the proxy or a cache".to_owned(),
+            member => format!("at m{member}"),
+        };
+        (record.call_ns, format!("{asked} {place}: {answer}"))
     };
     // Policy changes, logins and waits for a lock are not in the history.
     let steps = plan.tape.iter().flat_map(|tape| &tape.steps).filter(|step| step.is_access());
@@ -347,7 +354,7 @@ mod tests {
             smallest: smallest.clone(),
             stopped: None,
         };
-        let last = |width| ending.story(&[], width).lines().last().unwrap().to_owned();
+        let last = |width| ending.story(&[], None, width).lines().last().unwrap().to_owned();
         assert_eq!(last(100), "        2.000 s  kill of m2 for 3s");
         assert_eq!(last(30), "        2.000 s  kill of m2 f…");
     }

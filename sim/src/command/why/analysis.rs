@@ -4,6 +4,7 @@ use std::path::Path;
 
 use mettle_plans::why::Cause;
 use mettle_reports::html::PageAddition;
+use mettle_reports::verdict::TimelineEvent;
 use serde::Serialize;
 
 use super::super::report_dir::{add_to_page, folder_of};
@@ -30,7 +31,9 @@ pub(super) struct Analysis {
     pub(super) shown_ns: Option<u64>,
     #[serde(flatten)]
     pub(super) cause: Cause,
-    /// The events just before and just after the failure became inevitable.
+    /// The faults, requests and steps that led to the violation. Empty unless it is the first of its run.
+    pub(super) course: Vec<TimelineEvent>,
+    /// The events around the time at which the failure became inevitable or, if that is zero or unknown, was detected.
     pub(super) events: [Vec<String>; 2],
 }
 

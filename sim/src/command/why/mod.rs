@@ -62,7 +62,9 @@ fn asked(
     let Subject { report, plan, shown_ns, found, verdict, strikes, .. } = subject;
     let end_ns = shown_ns.unwrap_or((verdict.sim_seconds * 1e9) as u64);
     let cause = mettle_plans::why::analyze(plan, strikes, end_ns, &mut futures)?;
-    let until_ns = cause.certain_ns.unwrap_or(end_ns);
+    // Nothing happens at time zero.
+    let until_ns = cause.certain_ns.filter(|at_ns| *at_ns > 0).unwrap_or(end_ns);
+    let is_first = verdict.findings.first() == Some(found);
     let answer = Analysis {
         scenario: plan.scenario.clone(),
         seed: plan.seed,
@@ -73,6 +75,7 @@ fn asked(
         others: others(verdict, &found.checker),
         shown_ns: *shown_ns,
         cause,
+        course: if is_first { verdict.course.clone() } else { Vec::new() },
         events: events::events(plan, until_ns, subject.program)?,
     };
     futures.end();

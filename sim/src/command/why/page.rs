@@ -23,13 +23,7 @@ pub(super) fn page(answer: &Analysis, futures: &Futures) -> String {
     sentence(&mut page, &answer.reason);
     page.push('\n');
     sentence(&mut page, &answer.cause.describe(answer.shown_ns));
-    page += "\n  events around that time\n";
-    let [before, after] = &answer.events;
-    let instant =
-        answer.cause.certain_ns.map(|_| "  ---------- failure inevitable from here".to_owned());
-    for line in before.iter().chain(&instant).chain(after) {
-        let _ = writeln!(page, "  {}", fitted(line, width() - 2));
-    }
+    events(&mut page, answer);
     page += "\n  faults up to that time\n";
     if answer.cause.faults.is_empty() && answer.cause.not_asked == 0 {
         page += "    none\n";
@@ -53,6 +47,25 @@ pub(super) fn page(answer: &Analysis, futures: &Futures) -> String {
     let _ = writeln!(page, "\n  took       {took:.0} s, {}", count(futures.runs, "run"));
     let _ = writeln!(page, "  report     {}", page_at(Path::new(&answer.report), &answer.checker));
     page
+}
+
+fn events(page: &mut String, answer: &Analysis) {
+    if !answer.course.is_empty() {
+        page.push_str("\n  before the violation\n");
+    }
+    for event in &answer.course {
+        let line = format!("{:>12}  {}", time(event.at_ns), event.words);
+        let _ = writeln!(page, "  {}", fitted(&line, width() - 2));
+    }
+    let (heading, divider) = match answer.cause.certain_ns {
+        Some(1..) => ("that time", "  ---------- failure inevitable from here"),
+        _ => ("the violation", "  ---------- failure detected"),
+    };
+    let _ = writeln!(page, "\n  events around {heading}");
+    let [before, after] = answer.events.each_ref().map(|it| it.iter().map(String::as_str));
+    for line in before.chain([divider]).chain(after) {
+        let _ = writeln!(page, "  {}", fitted(line, width() - 2));
+    }
 }
 
 fn sentence(page: &mut String, text: &str) {

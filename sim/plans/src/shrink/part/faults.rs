@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use mettle_kinds::released::EPILOGUE;
 use mettle_scenarios::Plan;
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::fault::{Group, Link, Target, Trigger};
@@ -11,10 +12,11 @@ use super::super::FaultActivation;
 use super::super::search::{Part, Smallest};
 use crate::planner::directed_tests;
 
-/// Returns the ids of a plan's faults and directed tests.
+/// Returns the ids of a plan's faults and directed tests. The action `epilogue` is neither: it only selects tests.
 pub fn fault_ids(plan: &Plan) -> Vec<u32> {
     let tests = directed_tests(plan).into_iter().map(DirectedTest::id);
-    plan.faults.iter().map(|fault| fault.id).chain(tests).collect()
+    let faults = plan.faults.iter().filter(|it| it.fault.word() != EPILOGUE.name);
+    faults.map(|fault| fault.id).chain(tests).collect()
 }
 
 /// The faults and directed tests of a plan.

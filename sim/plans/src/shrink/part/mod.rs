@@ -1,12 +1,14 @@
-//! The removable elements of a plan: faults, operations, watches, settings and idle time.
+//! The removable elements of a plan: faults, operations, watches, late steps, settings and idle time.
 
 mod faults;
+mod late_steps;
 mod settings;
 mod time;
 mod workload;
 
 pub(super) use faults::{Faults, UnfiredFaults, UnpinnedFaults};
 pub use faults::{fault_ids, without};
+pub(super) use late_steps::{LateSteps, history_end_ns, idle, is_late};
 pub use settings::defaults;
 pub(super) use settings::{BackgroundTraffic, Settings};
 pub use time::until;
