@@ -43,7 +43,7 @@ pub(super) fn separate(run: &RunContext, group: &[Member], may_compete: bool) {
         !group.contains(&it)
             && model.machine(it).is_enabled
             && !model.is_impaired(it, &[Impairment::Displaced], run.now_ns())
-            && markers.served_since(it, 0).is_some()
+            && (markers.served_since(it, 0).is_some() || run.observer.committed_by(it) > 0)
     };
     if model.epoch().is_some()
         && run.capabilities().rejects_other_histories
