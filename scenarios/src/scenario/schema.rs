@@ -47,7 +47,9 @@ pub(super) fn known_keys() -> Vec<KnownKey> {
             &kind.parameters(),
         )
     });
-    KnownKey::all(TOP_LEVEL, &keys()).into_iter().chain(of_faults).collect()
+    let kinds: Vec<_> = fault::words().into_iter().map(|it| KeySpec::of(it, Form::Text)).collect();
+    let kinds = KnownKey::all("[[fault]], as its `kind`", &kinds);
+    KnownKey::all(TOP_LEVEL, &keys()).into_iter().chain(of_faults).chain(kinds).collect()
 }
 
 /// Returns the schema as JSON text.

@@ -123,6 +123,7 @@ fn the_remedy_for_a_guessed_key_names_the_right_one() {
         ("[[fault]]\nkind = 'kill'\nduration = '3s'", "`for`?"),
         ("[[fault]]\nkind = 'kill'\nmember = 2", "`target`?"),
         ("[[operation]]\nat = '1s'\nget = { key = 'a' }", "`range`?"),
+        ("[network]\nloss = 3", "`loss` in [[fault]], as its `kind`?"),
         ("zzz = 1", "replace it with an allowed key"),
         ("arbiter = true", "write 0 or 1"),
     ];
