@@ -117,8 +117,8 @@ fn searches() -> Vec<Test> {
     let mut tests = vec![
         Test::new("search::the example of README works", guide::first_failure),
         Test::new("search::a shrunk run is minimal", shrunk::is_needed),
-        Test::new("search::a failure in the epilogue shrinks", || {
-            after_history::shrinks("S76", "0 faults, 1 epilogue test, 0 op", "progress_request")
+        Test::new("search::a failure after the traffic shrinks", || {
+            after_history::shrinks("S76", "after      0 faults", "progress_request")
         }),
         Test::new("search::stale plans are renewed", saved_plans::are_renewed),
     ];

@@ -102,6 +102,13 @@ pub(crate) struct Converted(
     pub(super) Option<Connection>,
 );
 
+#[cfg(madsim)]
+impl Converted {
+    pub(crate) fn recorded(self, connection: Connection) -> Converted {
+        Converted(self.0, self.1, self.2, Some(connection))
+    }
+}
+
 impl Service<Request<Body>> for Converted {
     type Response = Response<Body>;
     type Error = Status;

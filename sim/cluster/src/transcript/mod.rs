@@ -1,4 +1,5 @@
-//! What the epilogue and the drills do after the history has ended: their parts, steps and calls.
+//! What a run does after the traffic and outside the history: the parts, steps and calls of the epilogue, the drills
+//! and the check of the proxy's streams.
 //!
 //! No check reads it. It feeds the event listing, the page and the events that lead to a finding. Those are part of the
 //! verdict, so every run records it, and messages are formatted only when they are shown.
@@ -10,7 +11,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mettle_checker::display::cut;
-use mettle_kinds::released::EPILOGUE_ID;
+use mettle_kinds::Declaration;
+use mettle_kinds::released::RECOVERY_DRILL;
 use mettle_observe::model::Model;
 use mettle_reports::timeline::{Annotation, FaultSpan, Topic};
 use mettle_reports::verdict::TimelineEvent;
@@ -30,7 +32,7 @@ pub(crate) struct Transcript(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    /// The tests of the epilogue and the steps of drills. Each is an activation of its action, with its name as target.
+    /// The tests and the steps of drills, each with its name as target.
     parts: Vec<FaultSpan>,
     entries: VecDeque<(u64, Entry)>,
     calls: u64,
@@ -82,8 +84,11 @@ impl Transcript {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Returns the parts that are activations of an action.
     pub(crate) fn parts(&self) -> Vec<FaultSpan> {
-        self.state().parts.clone()
+        let mut parts = self.state().parts.clone();
+        parts.retain(|it| Declaration::named(&it.name).is_some());
+        parts
     }
 
     /// Returns the time of the last thing that happened (ns), or 0.
@@ -112,14 +117,16 @@ impl Transcript {
     }
 
     /// Returns the latest steps, requests and responses before a violation, and the latest steps on the member that
-    /// it names. Empty unless it happened after the history.
+    /// it names. Empty unless it happened during a part.
     pub(crate) fn course(&self, at_ns: u64, named: Option<Member>) -> Vec<TimelineEvent> {
         let state = self.state();
-        let Some(part) = state.parts.iter().rfind(|it| it.start_ns <= at_ns) else {
+        // The next part begins at the very time at which a violation ends this one.
+        let part = state.parts.iter().rfind(|it| it.start_ns < at_ns);
+        let Some(part) = part.filter(|it| it.end_ns.is_none_or(|end_ns| at_ns <= end_ns)) else {
             return Vec::new();
         };
         // A drill polls its members, so its steps say more than its calls.
-        let (requests, responses) = if part.id == EPILOGUE_ID { (4, 2) } else { (1, 1) };
+        let (requests, responses) = if part.name == RECOVERY_DRILL.name { (1, 1) } else { (4, 2) };
         let (mut room, mut events) = ([2, 3, requests, responses], Vec::new());
         for (entry_ns, entry) in state.entries.iter().rev().filter(|it| it.0 <= at_ns) {
             let kind = match entry {
@@ -148,7 +155,7 @@ pub(crate) struct Writer {
 }
 
 impl Writer {
-    /// Ends the current part, and begins the part `name` of the action `kind` with this fault id.
+    /// Ends the current part, and begins the part `name` of the action or phase `kind`, with this fault id.
     pub(crate) fn begin(&self, id: u32, kind: &str, name: String) {
         self.end();
         let start_ns = (self.now_ns)();

@@ -47,7 +47,7 @@ const GRACE_NS: u64 = SECOND;
 /// The same for a failure after the history, whose time also depends on how long the cluster takes to converge.
 const LATE_GRACE_NS: u64 = 3 * SECOND;
 
-/// The durations of idle traffic that are tried before a failure after the history. Users take a while to set up.
+/// The durations of idle traffic that are tried for a failure after the traffic. Users take a while to set up.
 const IDLE_NS: [u64; 2] = [DURATION.least, 2 * SECOND];
 
 /// The converge deadline is lowered only if the converge phase takes longer than this (ns).
@@ -124,11 +124,12 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     // A `service.*` violation has its request's start time, but is detected only when the request ends.
     let is_service = bucket.checker.starts_with("service.");
     let waits_ns = if is_service { search.smallest.plan.traffic.deadline_ns + SECOND } else { 0 };
-    if is_late(&search.smallest.found) {
-        search.cut_runs_short(LATE_GRACE_NS);
+    let Smallest { plan, found } = &search.smallest;
+    let follows_traffic = found.at_ns > Some(plan.duration_ns);
+    let grace_ns = if is_late(found) { LATE_GRACE_NS } else { GRACE_NS };
+    search.cut_runs_short(grace_ns + waits_ns);
+    if follows_traffic {
         isolate(search)?;
-    } else {
-        search.cut_runs_short(GRACE_NS + waits_ns);
     }
     if Faults.count(&search.smallest) > MANY_FAULTS {
         simplify(search)?;
@@ -145,14 +146,18 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     rounds(search, bucket, if search.smallest.plan == left { LATER_PIECES } else { usize::MAX })
 }
 
-/// Removes what precedes a failure in the epilogue or a drill. Their random choices do not depend on the traffic.
+/// Removes what precedes a failure after the traffic. The random choices of the later phases do not depend on it.
 fn isolate(search: &mut Search<'_>) -> Result<(), Stop> {
-    if search.take(IDLE_NS.len(), |from, place| idle(from, IDLE_NS[place]))?.is_none() {
+    let is_idle = search.take(IDLE_NS.len(), |from, place| idle(from, IDLE_NS[place]))?.is_some();
+    if !is_idle {
         search.take(1, |from, _| LateSteps.without(from, 0..0))?;
     }
     search.thin(&LateSteps, usize::MAX)?;
-    search.clear(&BackgroundTraffic)?;
-    search.lower(MEMBERS)
+    if is_idle {
+        search.clear(&BackgroundTraffic)?;
+        search.lower(MEMBERS)?;
+    }
+    Ok(())
 }
 
 /// Tries the plan without faults, or with only the maintenance actions. This comes before the traffic is cut at the

@@ -16,7 +16,7 @@ pub(super) fn late_steps(
     strikes: &[FaultActivation],
     failure_ns: Option<u64>,
 ) -> impl Iterator<Item = (&'static str, &FaultActivation)> {
-    strikes.iter().filter(move |it| Some(it.start_ns) <= failure_ns).filter_map(|it| {
+    strikes.iter().filter(move |it| Some(it.start_ns) < failure_ns).filter_map(|it| {
         let test = EPILOGUE.step(&it.target).map(|_| EPILOGUE_TEST);
         Some((test.or(RECOVERY_DRILL.step(&it.target).map(|_| DRILL_STEP))?, it))
     })

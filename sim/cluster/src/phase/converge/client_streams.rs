@@ -14,23 +14,27 @@ use mettle_world::stream::FaultId;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::{StreamExt as _, iter, once, pending};
 
-use crate::client::{Client, ClientProcesses, Route, watch_request};
+use crate::client::{Client, ClientProcesses, Converted, Route, watch_request};
 use crate::context::RunContext;
 use crate::phase::attempt::{RETRY_NS, put};
+use crate::transcript::Connection;
 
 /// The manual promises a return to the cache after about 2 s.
 const LIMIT_NS: u64 = 6 * SECOND;
 const STREAMS: i64 = 16;
+const CUT: FaultId = FaultId(u32::MAX - 1);
 
 pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member]) {
     let (member, extra) = (members[0], run.environment.streams.open("proxy check", 0, 0).below(3));
     let processes = ClientProcesses::of(run.model()).numbers();
     if processes.contains(&ClientNumber::PROXY) {
         let mut client = client.beside().through_proxy();
+        run.transcript().begin(CUT.0, "convergence", "proxy_streams".to_owned());
         if extra == 1 && members.len() > 1 {
             Box::pin(fail_over(run, &client, members)).await;
         }
         Box::pin(move_and_return(run, &client, member)).await;
+        run.transcript().end();
         if extra == 0 {
             Box::pin(stall(run, &mut client, member)).await;
         }
@@ -40,23 +44,30 @@ pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member])
     }
 }
 
+/// Returns the channel of a client of the proxy, with its calls in the transcript.
+fn recorded(run: &RunContext, client: &Client, any: Member) -> Converted {
+    let (from, to) = ("tester".to_owned(), Host::Client(ClientNumber::PROXY));
+    client.converted(any).recorded(Connection { writer: run.transcript(), from, to })
+}
+
 /// Cuts the proxy off from the member that has its keep-alive stream. The stream must end before pings would end it.
 async fn fail_over(run: &RunContext, client: &Client, members: &[Member]) -> Option<()> {
-    let (net, cut, election_ns) = (&run.environment.net, FaultId(u32::MAX - 1), run.election_ns());
+    let (net, election_ns) = (&run.environment.net, run.election_ns());
     let lists =
         join_all(members.iter().map(|it| client.member_list(*it, true, election_ns / 2))).await;
     let ids: Vec<u64> =
         lists.into_iter().map(|it| Some(it.ok()?.header?.member_id)).collect::<Option<_>>()?;
-    let mut leases = LeaseClient::new(client.converted(members[0]));
+    let mut leases = LeaseClient::new(recorded(run, client, members[0]));
     let requests = once(pb::LeaseKeepAliveRequest { id: i64::MAX }).chain(pending());
     let mut responses = leases.lease_keep_alive(requests).await.ok()?.into_inner();
     let id = client.first(&mut responses, LIMIT_NS).await.ok()?.header?.member_id;
     let member = members[ids.iter().position(|it| *it == id)?];
     let (from_ns, elections) = (client.now_ns(), run.observer.leader_changes());
-    net.inject(cut, Host::Member(member), Host::Client(ClientNumber::PROXY), LinkFault::Cut);
+    run.transcript().step(format!("cut the link between the proxy and {member}"));
+    net.inject(CUT, Host::Member(member), Host::Client(ClientNumber::PROXY), LinkFault::Cut);
     // The probe in progress and the next take at most 1.6 request timeouts.
     let ended = client.first(&mut responses, 4 * election_ns).await;
-    net.heal(cut);
+    net.heal(CUT);
     run.ledger
         .exempt_indirect(from_ns..client.now_ns(), format!("cut between the proxy and {member}"));
     (run.observer.leader_changes() == elections).then(|| run.count_case(checks::PROXY_LEAVES))?;
@@ -71,7 +82,7 @@ async fn fail_over(run: &RunContext, client: &Client, members: &[Member]) -> Opt
 
 /// Moves a stream from the cache to the cluster and requests progress there. Then lets it return.
 async fn move_and_return(run: &RunContext, client: &Client, any: Member) -> Option<()> {
-    let (channel, (requests, queue)) = (client.converted(any), tokio::sync::mpsc::channel(8));
+    let (channel, (requests, queue)) = (recorded(run, client, any), tokio::sync::mpsc::channel(8));
     let send = |request| requests.try_send(pb::WatchRequest { request_union: Some(request) }).ok();
     let returns = || client.metric(any, "mettle_proxy_returned_watch_streams_total");
     let before = returns().await?;
@@ -86,7 +97,7 @@ async fn move_and_return(run: &RunContext, client: &Client, any: Member) -> Opti
     send(RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))?;
     run.count_case(checks::PROXY_PROGRESS);
     if let Err(status) = client.first(&mut responses, LIMIT_NS).await {
-        let reason = "the proxy did not respond to a progress request on a stream that had moved to the cluster";
+        let reason = "the proxy did not respond to a progress request on a stream that had moved to the cluster: it has watchers of the keys k and other";
         return (status.code() == tonic::Code::DeadlineExceeded)
             .then(|| run.violate(checks::PROXY_PROGRESS, reason.to_owned()));
     }

@@ -21,12 +21,12 @@ pub(in super::super) fn history_end_ns(found: &Found) -> Option<u64> {
 
 /// Returns whether the failure was detected in the epilogue or in a drill.
 pub(in super::super) fn is_late(found: &Found) -> bool {
-    history_end_ns(found).zip(found.at_ns).is_some_and(|(end_ns, at_ns)| end_ns <= at_ns)
+    history_end_ns(found).zip(found.at_ns).is_some_and(|(end_ns, at_ns)| end_ns < at_ns)
 }
 
-/// Returns the activations that began before the failure.
+/// Returns the activations that began before the failure. The next step may begin at its very time.
 fn begun(found: &Found) -> impl Iterator<Item = &FaultActivation> {
-    found.strikes.iter().filter(|it| Some(it.start_ns) <= found.at_ns)
+    found.strikes.iter().filter(|it| Some(it.start_ns) < found.at_ns)
 }
 
 /// The tests of the epilogue and the steps of drills that precede the one in which the failure was detected. Each is an
@@ -85,17 +85,16 @@ fn at_start(id: u32, fault: Fault) -> PlannedFault {
 /// the failure was detected.
 pub(in super::super) fn idle(from: &Smallest, duration_ns: u64) -> Option<Plan> {
     let Smallest { plan, found } = from;
-    let end_ns = history_end_ns(found)?;
+    let end_ns = history_end_ns(found).unwrap_or(u64::MAX);
     let mut removed = fault_ids(plan);
     removed.retain(|id| !begun(found).any(|it| it.id == *id && it.start_ns >= end_ns));
     let tests = LateSteps::all(found).iter().filter(|it| it.id == EPILOGUE_ID).count();
-    let mut plan =
-        without(&LateSteps.without(from, 0..tests.min(LateSteps.count(from)))?, &removed);
+    let listed = LateSteps.without(from, 0..tests.min(LateSteps.count(from)));
+    let mut plan = without(listed.as_ref().unwrap_or(plan), &removed);
     for planned in &mut plan.faults {
         *planned = at_start(planned.id, planned.fault.clone());
     }
     plan.duration_ns = plan.duration_ns.min(duration_ns);
-    (plan.traffic.cache_clients, plan.traffic.calls.proxy_permille) = (0, 0);
     let tape = plan.tape.as_mut()?;
     // The first operation of the users enables authentication.
     let mut set_up = tape.steps.iter().find(|it| it.is_access()).cloned();
@@ -155,11 +154,15 @@ mod tests {
             [r#"epilogue ["proxy_traffic"]"#, "kill null", r#"recovery_drill ["force@70"]"#]
         );
         assert_eq!(LateSteps.without(&failing(5), 0..0), None);
+        let mut at_boundary = failing(12);
+        at_boundary.found.at_ns = Some(12 * SECOND);
+        assert_eq!(LateSteps.count(&at_boundary), 0, "the first test failed");
     }
 
     #[test]
     fn an_idle_run_keeps_only_the_phase_that_fails() {
         assert_eq!(faults(idle(&failing(12), SECOND)), [r#"epilogue ["client_cache"]"#]);
+        assert_eq!(faults(idle(&failing(9), SECOND)), [""; 0]);
         let drill = idle(&failing(14), SECOND);
         assert_eq!(fault_ids(drill.as_ref().unwrap()), [2], "removing `epilogue` would add tests");
         assert_eq!(faults(drill), ["epilogue []", r#"recovery_drill ["damage@9"]"#]);

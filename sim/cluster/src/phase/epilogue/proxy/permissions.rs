@@ -104,11 +104,10 @@ async fn as_user(rig: &Rig, user: &mut User, line: &Line) -> Checked {
         "the proxy served a read after its permission was revoked: {} for user {USER}",
         LOST.0
     );
+    let what =
+        format!("the cancellation of the watchers of {} after user {USER} lost access", LOST.0);
     while !due.is_empty() {
-        let response = match rig
-            .within(4, "the cancellation of a watcher that lost access", stream.message())
-            .await?
-        {
+        let response = match rig.within(4, &what, stream.message()).await? {
             Err(status)
                 if status.code() == Code::Unavailable && is_stale_token(status.message()) =>
             {
