@@ -64,7 +64,7 @@ impl Part for LateSteps {
         }
         if found.strikes.iter().any(|it| EPILOGUE.step(&it.target).is_some()) {
             plan.faults.retain(|it| it.fault.word() != EPILOGUE.name);
-            let id = (0..EPILOGUE_ID).find(|id| plan.faults.iter().all(|it| it.id != *id))?;
+            let id = (1..EPILOGUE_ID).find(|id| plan.faults.iter().all(|it| it.id != *id))?;
             plan.faults.push(at_start(id, listing(&EPILOGUE, EPILOGUE_ID)?));
         }
         is_late(found).then(|| without(&plan, &[]))
@@ -165,6 +165,6 @@ mod tests {
         assert_eq!(faults(idle(&failing(9), SECOND)), [""; 0]);
         let drill = idle(&failing(14), SECOND);
         assert_eq!(fault_ids(drill.as_ref().unwrap()), [2], "removing `epilogue` would add tests");
-        assert_eq!(faults(drill), ["epilogue []", r#"recovery_drill ["damage@9"]"#]);
+        assert_eq!(faults(drill), [r#"recovery_drill ["damage@9"]"#, "epilogue []"]);
     }
 }
