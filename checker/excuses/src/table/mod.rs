@@ -31,11 +31,16 @@ macro_rules! excuses {
 }
 
 mod epochs;
+mod exits;
 mod members;
 
 pub use epochs::*;
+pub use exits::*;
 pub use members::*;
 
 /// The entries, under the headings of the page.
-pub const GROUPS: &[(&str, &[crate::scope::Excuse])] =
-    &[("Checks during a simulation", members::GROUP), ("Changes of history", epochs::GROUP)];
+pub const GROUPS: &[(&str, &[crate::scope::Excuse])] = &[
+    ("Checks during a simulation", members::GROUP),
+    ("Changes of history", epochs::GROUP),
+    ("Exits", exits::GROUP),
+];

@@ -1,0 +1,169 @@
+//! Finds a process's fatal message in its output. An error that it logged earlier, and survived, is no part of that.
+
+use std::collections::VecDeque;
+
+use super::panics::Panics;
+
+/// Output that is older than this at an exit (ns) does not say why the process exits.
+pub(super) const RECENT_NS: u64 = 1_000_000_000;
+/// The lines of one message are printed within this time (ns).
+const MESSAGE_NS: u64 = 50_000_000;
+/// The most lines in a message, without its stack.
+const MESSAGE_LINES: usize = 4;
+/// The rest of a longer line is ignored.
+const LINE_BYTES_MAX: usize = 16 << 10;
+/// The beginning of a line, in which its level is looked for.
+const LEVEL_BYTES: usize = 160;
+
+/// How a process has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// It has exited at its own request. Its message is its last output.
+    Exit,
+    /// It has logged its message at the level `fatal`, and then exited.
+    Fatal,
+    /// It has logged its message at the level `panic`, and the logger then panicked. That is how etcd stops, for a
+    /// failed disk as for a failed assertion.
+    LoggedPanic,
+    /// Its runtime has reported a panic or an uncaught exception. No fault explains that.
+    Panic,
+}
+
+/// What a process has said about its end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FatalMessage {
+    /// It is empty if the process exited silently.
+    pub text: String,
+    pub ending: Ending,
+}
+
+/// The part of one process's output that can say why it ends.
+#[derive(Default)]
+pub struct Output {
+    partial: String,
+    /// The last lines other than stack frames, with their times (ns).
+    last: VecDeque<(u64, String)>,
+    /// The latest line of the level `fatal`.
+    fatal: Option<(u64, String)>,
+    /// The latest line of the level `panic`. Deferred functions may run for any time before Go reports the panic.
+    logged_panic: Option<String>,
+    panics: Panics,
+}
+
+/// Returns as much of `text` as fits in `bytes`.
+fn prefix(text: &str, bytes: usize) -> &str {
+    (0..=bytes.min(text.len())).rev().find_map(|end| text.get(..end)).unwrap_or_default()
+}
+
+/// Returns whether a line of a JSON, logfmt or plain log has this level.
+fn has_level(line: &str, level: &str) -> bool {
+    let Some(at) = prefix(line, LEVEL_BYTES).to_ascii_lowercase().find(level) else { return false };
+    let (before, rest) = line.split_at(at);
+    let is_word = rest.starts_with(&level.to_ascii_uppercase())
+        && !before.ends_with(|c: char| c.is_alphanumeric() || "-_".contains(c))
+        && !rest[level.len()..].starts_with(|c: char| c.is_alphanumeric() || c == '_');
+    is_word || before.ends_with("\"level\":\"") || before.ends_with("level=")
+}
+
+/// Returns the message and the error of a JSON log line, or else the whole line.
+fn summary(line: &str) -> String {
+    let json = serde_json::from_str::<serde_json::Value>(line).unwrap_or_default();
+    let keys = ["msg", "message", "error", "err"];
+    let fields: Vec<_> = keys.iter().filter_map(|key| json[key].as_str()).collect();
+    if fields.is_empty() { line.trim().to_owned() } else { fields.join(": ") }
+}
+
+fn begins_with(line: &str, start: &str) -> bool {
+    line.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start))
+}
+
+impl Output {
+    /// Adds what the process has written in one call, which need not be whole lines.
+    pub fn write(&mut self, now_ns: u64, text: &str) {
+        for piece in text.split_inclusive('\n') {
+            self.partial.push_str(prefix(piece, LINE_BYTES_MAX - self.partial.len()));
+            if piece.ends_with('\n') {
+                self.end_line(now_ns);
+            }
+        }
+    }
+
+    fn end_line(&mut self, now_ns: u64) {
+        let line = std::mem::take(&mut self.partial);
+        self.add_line(now_ns, &line);
+    }
+
+    pub fn add_line(&mut self, now_ns: u64, line: &str) {
+        let line = line.trim_end();
+        if line.is_empty() {
+            return;
+        }
+        self.panics.add(now_ns, line);
+        // Go's package `flag` prints its whole usage after the error.
+        let starts = ["fatal", "flag provided but not defined"];
+        if has_level(line, "fatal") || starts.iter().any(|it| begins_with(line, it)) {
+            self.fatal = Some((now_ns, summary(line)));
+        } else if has_level(line, "panic") {
+            self.logged_panic = Some(summary(line));
+        }
+        let is_frame =
+            ["at ", "... ", "File \""].iter().any(|it| line.trim_start().starts_with(it));
+        if !is_frame {
+            if self.last.len() == MESSAGE_LINES {
+                self.last.pop_front();
+            }
+            self.last.push_back((now_ns, line.to_owned()));
+        }
+    }
+
+    /// Returns the line with which the process has announced this panic of Go, if it has.
+    fn announcement(&self, panic: &str) -> Option<&String> {
+        let message = panic.strip_prefix("panic: ")?.split(" [recovered").next()?;
+        let is_own = !message.starts_with("runtime error");
+        self.logged_panic.as_ref().filter(|line| is_own && line.contains(message))
+    }
+
+    /// Returns the first panic or uncaught exception. The process may have survived it.
+    pub fn panic(&self) -> Option<&str> {
+        self.panics.first.as_deref().filter(|it| self.announcement(it).is_none())
+    }
+
+    /// Returns the fatal message of a process that has just ended, with its exit code if it has one.
+    pub fn fatal_message(&mut self, now_ns: u64, code: Option<i32>) -> FatalMessage {
+        self.end_line(now_ns);
+        if let Some(text) = self.panics.at_exit(now_ns, code) {
+            return match self.announcement(&text) {
+                Some(line) => FatalMessage { text: line.clone(), ending: Ending::LoggedPanic },
+                None => FatalMessage { text, ending: Ending::Panic },
+            };
+        }
+        match &self.fatal {
+            Some((at_ns, line)) if now_ns <= at_ns + RECENT_NS => {
+                FatalMessage { text: self.with_causes(*at_ns, line), ending: Ending::Fatal }
+            }
+            _ => FatalMessage { text: self.last_message(now_ns), ending: Ending::Exit },
+        }
+    }
+
+    /// Adds the exception or the indented causes that a logger has printed below a fatal line.
+    fn with_causes(&self, at_ns: u64, fatal: &str) -> String {
+        let later = self.last.iter().skip_while(|(_, line)| summary(line) != fatal).skip(1);
+        let is_cause = |line: &str| {
+            line.starts_with([' ', '\t'])
+                || line.starts_with("Caused by")
+                || line.contains("Exception")
+        };
+        let causes = later.take_while(|(ns, line)| *ns <= at_ns + MESSAGE_NS && is_cause(line));
+        causes.fold(fatal.to_owned(), |text, (_, line)| format!("{text} | {}", line.trim()))
+    }
+
+    /// Returns the lines that were printed together, just before the exit.
+    fn last_message(&self, now_ns: u64) -> String {
+        let end_ns = self.last.back().map_or(0, |(at_ns, _)| *at_ns);
+        let is_part = |at_ns: u64| end_ns <= at_ns + MESSAGE_NS && now_ns <= end_ns + RECENT_NS;
+        let lines: Vec<_> =
+            self.last.iter().filter(|it| is_part(it.0)).map(|it| summary(&it.1)).collect();
+        let first = lines.iter().rposition(|it| begins_with(it, "error: ")).unwrap_or(0);
+        lines[first..].join(" | ")
+    }
+}
