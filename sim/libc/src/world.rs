@@ -105,6 +105,11 @@ impl World {
         output::set_observer(Box::new(observer));
     }
 
+    /// Like [`World::observe`], for what a process writes to its standard output or error. That need not be whole lines.
+    pub fn observe_output(&self, observer: impl FnMut(Host, &str) + Send + 'static) {
+        output::set_reader(Box::new(observer));
+    }
+
     /// Makes the harness's tasks check their conditions before the calling thread's next system call returns.
     pub fn notify(&self) {
         scheduler::wake_harness();

@@ -53,6 +53,8 @@ pub(crate) struct Rules {
     pub(crate) is_isolated: bool,
     pub(crate) environment: BTreeMap<String, String>,
     pub(crate) allows_shared_wakeups: bool,
+    /// Whether a node need not serve after the faults are healed, while another does.
+    pub(crate) allows_standbys: bool,
 }
 
 impl Rules {
@@ -81,6 +83,7 @@ impl Default for Rules {
             is_isolated: false,
             environment: BTreeMap::new(),
             allows_shared_wakeups: false,
+            allows_standbys: false,
         }
     }
 }

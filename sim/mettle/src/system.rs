@@ -199,6 +199,8 @@ pub(crate) trait Caller {
     fn connect(&mut self, deadline: Duration) -> Result<(), String>;
     /// Drops the connection. The next one begins with the node `next`, or else with another node.
     fn disconnect(&mut self, next: Option<Member>);
+    /// Returns the node that was first in the list of the latest connection.
+    fn first(&self) -> Member;
     fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply>;
 }
 
@@ -232,7 +234,7 @@ impl<C: Client> Caller for Remote<C> {
                 .runtime
                 .block_on(async { tokio::time::timeout(deadline, C::connect(&nodes)).await });
             self.client =
-                Some(connected.map_err(|_| "timed out")?.map_err(|error| error.to_string())?);
+                Some(connected.map_err(|_| TIMED_OUT)?.map_err(|error| error.to_string())?);
         }
         Ok(())
     }
@@ -246,6 +248,10 @@ impl<C: Client> Caller for Remote<C> {
             // `connect` advances by one.
             self.nodes.rotate_right(1);
         }
+    }
+
+    fn first(&self) -> Member {
+        self.nodes[0].member
     }
 
     fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply> {

@@ -101,7 +101,7 @@ impl Guest for InProcess {
     }
 
     fn print(&self, sys: &Sys, bytes: &[u8]) {
-        output::log(sys.host(), String::from_utf8_lossy(bytes).into_owned());
+        output::print(sys.host(), String::from_utf8_lossy(bytes).into_owned());
     }
 
     fn report(&self, sys: &Sys, event: Event) {

@@ -14,12 +14,28 @@ const LOG_BYTES_MAX: usize = 8 << 20;
 /// Is told of each event and exit at once. It runs inside the kernel, and so must not call the world.
 type Observer = Box<dyn FnMut(Host, Result<Event, Exit>) + Send>;
 
+/// The same for what a process prints.
+type Reader = Box<dyn FnMut(Host, &str) + Send>;
+
+static READER: Mutex<Option<Reader>> = Mutex::new(None);
 static OBSERVER: Mutex<Option<Observer>> = Mutex::new(None);
 /// The lines, and their size in bytes.
 static LOG: Mutex<(Vec<LogLine>, usize)> = Mutex::new((Vec::new(), 0));
 
 pub(crate) fn set_observer(observer: Observer) {
     *locked(&OBSERVER) = Some(observer);
+}
+
+pub(crate) fn set_reader(reader: Reader) {
+    *locked(&READER) = Some(reader);
+}
+
+/// Handles what a process has written to its standard output or error.
+pub(super) fn print(host: Host, text: String) {
+    if let Some(reader) = &mut *locked(&READER) {
+        reader(host, &text);
+    }
+    log(host, text);
 }
 
 pub(super) fn report(host: Host, event: Result<Event, Exit>) {

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{Duties, FINAL, Harness, Next, RETRY};
+use super::{Duties, FINAL, Harness, Next, RETRY, with_sources};
 use crate::engine::{Open, Opened};
 use crate::script::Script;
 use crate::{Answer, Context, Node};
@@ -38,7 +38,7 @@ impl Driver<'_> {
         self.serve(&Arc::downgrade(&engine))?;
         let engine =
             Arc::into_inner(ManuallyDrop::into_inner(engine)).expect("no call is under way");
-        engine.close().map_err(|error| format!("`close` failed: {error}"))
+        engine.close().map_err(|error| format!("`close` failed: {}", with_sources(&*error)))
     }
 
     /// Runs a thread for each lane and each script, until a stop is requested and no call is under way.

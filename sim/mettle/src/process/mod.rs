@@ -25,6 +25,8 @@ use crate::{Answer, Node, script};
 pub(crate) const FINAL: u16 = 0;
 /// The pause before another attempt to connect, or at an operation that must succeed.
 pub(crate) const RETRY: Duration = Duration::from_millis(100);
+/// The most sources of an error that are quoted.
+const SOURCES_MAX: usize = 16;
 
 /// The run, as a node's process uses it. All but the first method are for an engine.
 pub(crate) trait Harness: script::Harness {
@@ -61,10 +63,18 @@ pub(crate) fn main(system: &System, node: &Node, harness: &Arc<dyn Harness>) -> 
         engine::Driver { node, harness, scripts: &system.scripts }.run(open)
     } else {
         let role = system.role_of(node.member).expect("the plan fits the roles");
-        role.run(node.clone()).map_err(|error| error.to_string())
+        role.run(node.clone()).map_err(|error| with_sources(&*error))
     };
     result.err().unwrap_or_else(|| {
         harness.main_returned(node);
         "its main function returned".to_owned()
+    })
+}
+
+/// Returns an error's text with those of its sources, since only one of them may name the disk error.
+fn with_sources(error: &dyn std::error::Error) -> String {
+    let sources = std::iter::successors(error.source(), |it| it.source()).take(SOURCES_MAX);
+    sources.map(ToString::to_string).fold(error.to_string(), |text, source| {
+        if text.contains(&source) { text } else { format!("{text}: {source}") }
     })
 }

@@ -1,23 +1,46 @@
-//! Checks that no process panics, and that an impairment explains each exit.
+//! Checks that no process panics, and that each exit reports a fault that its own process has met.
 
-use mettle_libc::{Event, Exit};
-use mettle_plans::impairment::Impairment::{Buggified, Recovering};
+use mettle_excuses::Failure;
+use mettle_excuses::table::{EXIT_BUGGIFY, EXIT_DAMAGE, EXIT_NO_SPACE};
+use mettle_faults::exits::{DiskError, Ending, FatalMessage, Output, reported_disk_error};
+use mettle_libc::{Event, Exit, ExitStatus};
+use mettle_plans::impairment::Impairment::{Inconsistent, NoSpace, ReadDamage, Wiped};
 use mettle_reports::timeline::Stop;
 use mettle_reports::verdict::Finding;
+use mettle_scenarios::fault::Fault;
+use mettle_scenarios::time::MILLISECOND;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
+use mettle_world::stream::FaultId;
 
 use super::errors::HEALTHY_DISK;
+use super::nodes::NodeState;
 use super::published::CHECKER;
 use super::{Run, State};
 use crate::history::quote;
+use crate::role::Main;
 use crate::rules::{NO_EXIT, NO_PANIC, violation};
 use crate::scenario::probe;
+
+/// The time that a process gets to print the stack of a panic, before that ends the run (ns).
+const STACK_NS: u64 = 5 * MILLISECOND;
+
+/// What can explain the exit of a node's latest process.
+#[derive(Default)]
+pub(super) struct Process {
+    output: Output,
+    /// When it printed a panic that is no finding yet (ns).
+    unreported_panic_ns: Option<u64>,
+    /// How many errors each planned disk fault had returned to the node before this process.
+    earlier_errors: Vec<u64>,
+    /// When a `buggify!` in it last returned true (ns).
+    pub(super) buggified_ns: Option<u64>,
+}
 
 impl Run {
     /// Handles what the kernel reports. It runs inside the kernel.
     pub(super) fn observe(&self, host: Host, happened: Result<Event, Exit>) {
-        let (reason, backtrace) = match (happened, host.member()) {
+        let (mut reason, backtrace) = match (happened, host.member()) {
             (Ok(event), Some(member)) => return self.reach(probe(event), Some(member)),
             (Ok(_), None) => return,
             (Err(Exit::Ended(reason)), _) => (reason, None),
@@ -26,9 +49,8 @@ impl Run {
             }
         };
         let (at_ns, state) = (self.world.now_ns(), &mut *self.state());
-        let panic = backtrace
-            .is_some()
-            .then(|| violation(NO_PANIC, at_ns, None, format!("{host} {reason}")));
+        let no_panic = |reason: &str| violation(NO_PANIC, at_ns, None, format!("{host} {reason}"));
+        let mut panic = backtrace.is_some().then(|| no_panic(&reason));
         let Some(member) = host.member() else {
             // A client that has finished its lane gives no reason. Nothing restarts any other.
             if !reason.is_empty() && state.findings.is_empty() {
@@ -39,11 +61,16 @@ impl Run {
             return;
         };
         let node = state.node(member);
+        let message = self.fatal_message(&mut node.process, member, &reason);
+        if message.ending == Ending::Panic {
+            reason = format!("panicked: {}", quote(&message.text));
+            panic = Some(no_panic(&reason));
+        }
         if panic.is_none() && !node.has_failed_call && !node.has_failed_open {
             if node.stop.is_requested {
-                return self.stopped(state, member, reason);
+                return self.stopped(state, member, reason, message.text);
             }
-            state.unchecked_exits.push((member, state.timeline.stops.len()));
+            state.unchecked_exits.push((member, state.timeline.stops.len(), message));
         }
         let explained = !panic.is_some_and(|panic| self.report(state, panic));
         if !explained {
@@ -65,6 +92,24 @@ impl Run {
         });
     }
 
+    /// Returns the fatal message of a process that has just ended for `reason`.
+    fn fatal_message(&self, process: &mut Process, member: Member, reason: &str) -> FatalMessage {
+        let code = match self.world.exit_status(Host::Member(member)) {
+            Some(ExitStatus::Returned) => {
+                return FatalMessage { text: reason.to_owned(), ending: Ending::Exit };
+            }
+            Some(ExitStatus::Code(code)) => Some(code),
+            _ => None,
+        };
+        process.unreported_panic_ns = None;
+        let message = process.output.fatal_message(self.world.now_ns(), code);
+        if self.is_command(member) {
+            message
+        } else {
+            FatalMessage { ending: Ending::Exit, ..message }
+        }
+    }
+
     fn client_failure(
         &self,
         state: &State,
@@ -83,37 +128,119 @@ impl Run {
         }
     }
 
-    /// Returns whether something on the node itself explains that its process has ended with an error.
-    pub(super) fn explains_exit(&self, state: &mut State, member: Member, at_ns: u64) -> bool {
-        self.explains_errors(state, member)
-            || !self.system.is_engine()
-                && state.impairments.is_impaired(member, &[Buggified], at_ns)
+    /// Returns whether a fault on the node itself explains the fatal message of its latest process, and counts it.
+    pub(super) fn explains_exit(&self, state: &mut State, member: Member, message: &str) -> bool {
+        self.poll_disk(state, member);
+        let (now_ns, since_ns) = (self.world.now_ns(), state.node(member).last_start_ns);
+        let has = |kinds| state.impairments.is_impaired(member, kinds, since_ns);
+        let (is_full, is_damaged) = (has(&[NoSpace]), has(&[ReadDamage, Inconsistent, Wiped]));
+        let process = &state.nodes[&member].process;
+        // A program may find its disk full without a failed call.
+        let mut errors = self.disk_errors(member).into_iter().zip(&process.earlier_errors);
+        let disk_error = reported_disk_error(message).filter(|excuse| {
+            is_full && excuse.name == EXIT_NO_SPACE.name
+                || errors.any(|((error, now), before)| *before < now && error.causes(excuse))
+        });
+        let is_buggified = process.buggified_ns.is_some_and(|at_ns| {
+            self.system.is_engine() || now_ns <= at_ns + self.system.rules.recovery_ns
+        });
+        let candidates = [
+            disk_error.map(|excuse| (excuse, message)),
+            is_damaged.then_some((&EXIT_DAMAGE, message)),
+            is_buggified.then_some((&EXIT_BUGGIFY, NO_EXIT)),
+        ];
+        candidates.into_iter().flatten().any(|(excuse, error)| {
+            let failure = Failure::at(member, now_ns, error);
+            state.excuses.excuse(excuse, [(member, since_ns..u64::MAX)], &failure)
+        })
+    }
+
+    /// Returns the error of each planned disk fault, and how often the node has received it.
+    fn disk_errors(&self, member: Member) -> Vec<(DiskError, u64)> {
+        let faults = self.plan.faults.iter().filter(|it| matches!(it.fault, Fault::Disk(_)));
+        let count = |id| self.world.disk.effect_on(member, FaultId(id)).errors;
+        faults.map(|it| (DiskError::of(&it.fault), count(it.id))).collect()
+    }
+
+    /// Begins the record of a node's next process.
+    pub(super) fn begin_process(&self, state: &mut State, member: Member) {
+        self.report_panic(state, member);
+        let earlier_errors = self.disk_errors(member).into_iter().map(|it| it.1).collect();
+        state.node(member).process = Process { earlier_errors, ..Process::default() };
+    }
+
+    /// Handles what a process prints. It runs inside the kernel.
+    pub(super) fn observe_output(&self, host: Host, text: &str) {
+        let Some(member) = host.member() else { return };
+        let (now_ns, mut state) = (self.world.now_ns(), self.state());
+        let process = &mut state.node(member).process;
+        let had_panicked = process.output.panic().is_some();
+        process.output.write(now_ns, text);
+        if !had_panicked && process.output.panic().is_some() && self.is_command(member) {
+            process.unreported_panic_ns = Some(now_ns);
+            self.world.notify();
+        }
+    }
+
+    /// Mettle sees the panics of any other node itself.
+    fn is_command(&self, member: Member) -> bool {
+        self.system.role_of(member).is_some_and(|role| matches!(role.main, Main::Command(_)))
+    }
+
+    /// Reports each panic or uncaught exception that its process has survived.
+    pub(super) async fn check_panics(self) {
+        let has_panicked = |node: &NodeState| node.process.unreported_panic_ns.is_some();
+        while self.until(u64::MAX, |state| state.nodes.values().any(has_panicked)).await {
+            self.until(self.world.now_ns() + STACK_NS, |_| false).await;
+            self.report_panics();
+        }
+    }
+
+    pub(super) fn report_panics(&self) {
+        let state = &mut *self.state();
+        Member::all(self.plan.members).for_each(|member| self.report_panic(state, member));
+    }
+
+    fn report_panic(&self, state: &mut State, member: Member) {
+        let process = &mut state.node(member).process;
+        if let Some((at_ns, panic)) = process.unreported_panic_ns.take().zip(process.output.panic())
+        {
+            let reason = format!("{member} panicked: {}", quote(panic));
+            self.report(state, violation(NO_PANIC, at_ns, None, reason));
+        }
     }
 
     /// Checks each exit outside the kernel, where the disks can be inspected.
     pub(super) async fn check_exits(self) {
         while self.until(u64::MAX, |state| !state.unchecked_exits.is_empty()).await {
             let state = &mut *self.state();
-            for (member, stop) in std::mem::take(&mut state.unchecked_exits) {
-                self.check_exit(state, member, stop);
+            for (member, stop, message) in std::mem::take(&mut state.unchecked_exits) {
+                self.check_exit(state, member, stop, &message);
             }
         }
     }
 
-    fn check_exit(&self, state: &mut State, member: Member, stop: usize) {
-        let (Stop { at_ns, reason, .. }, has_peers) =
-            (state.timeline.stops[stop].clone(), self.plan.members > 1);
-        // A node may exit by design when it loses its peers or its lease.
-        if self.explains_exit(state, member, at_ns)
-            || has_peers && state.impairments.is_any_impaired(&[Recovering], at_ns)
-            || self.waives(state, NO_EXIT)
-        {
+    fn check_exit(&self, state: &mut State, member: Member, stop: usize, message: &FatalMessage) {
+        if self.explains_exit(state, member, &message.text) {
             return;
         }
-        let why = if has_peers || state.timeline.faults.is_empty() {
-            self.why_unexplained(state)
+        let Stop { at_ns, reason, .. } = state.timeline.stops[stop].clone();
+        if message.ending == Ending::LoggedPanic {
+            let reason = format!("{member} panicked: {}", quote(&message.text));
+            let is_reported = self.report(state, violation(NO_PANIC, at_ns, None, reason));
+            state.timeline.stops[stop].explained = !is_reported;
+            return;
+        }
+        if self.waives(state, NO_EXIT) {
+            return;
+        }
+        let why = if state.timeline.faults.is_empty() {
+            "no fault was injected"
+        } else if self.explains_errors(state, member) {
+            "its fatal message does not report the disk error or the damage that it has met: print that just before \
+             the exit, or return it (the words are in docs/reference/excuses.md)"
         } else {
-            HEALTHY_DISK.to_owned()
+            HEALTHY_DISK
         };
         let reason =
             format!("{member} exited: {}; {why}; `.allow_exits()` allows this", quote(&reason));

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use mettle_scenarios::Plan;
 use mettle_world::host::{ClientNumber, Host};
+use mettle_world::member::Member;
 use mettle_world::stream::Streams;
 use serde_json::Value;
 
@@ -38,8 +39,13 @@ pub(super) struct Step {
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Purpose {
     Planned,
-    ReadBack { round: u32, index: usize },
+    ReadBack {
+        round: u32,
+        index: usize,
+    },
     Final,
+    /// A read that shows whether this node serves.
+    Probe(Member),
 }
 
 #[derive(Default)]
@@ -100,6 +106,18 @@ impl Traffic {
     /// Returns the first final operation that has not succeeded yet.
     pub(super) fn unfinished(&self) -> Option<&Step> {
         self.next(FINAL)
+    }
+
+    /// Repeats the first of the final reads at their end, for one node. Returns false if there is none.
+    pub(super) fn add_probe(&mut self, member: Member) -> bool {
+        let steps = &mut self.lane(FINAL).steps;
+        let Some(read) = steps.iter().find(|it| !it.is_write).cloned() else { return false };
+        steps.push_back(Step { purpose: Purpose::Probe(member), ..read });
+        true
+    }
+
+    pub(super) fn end_probe(&mut self) {
+        self.lane(FINAL).steps.pop_front();
     }
 
     pub(super) fn next(&self, lane: u16) -> Option<&Step> {

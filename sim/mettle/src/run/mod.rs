@@ -12,7 +12,7 @@
 //! | `crash_log` | records the crashes, for the report and for `export` |
 //! | `impairments` | records what the faults have done to each node |
 //! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
-//! | `progress` | checks the system after the faults are healed |
+//! | `progress`, `serving` | check the system after the faults are healed |
 
 mod crash_log;
 mod crashes;
@@ -29,6 +29,7 @@ mod progress;
 mod published;
 mod read_back;
 mod scripts;
+mod serving;
 mod setup;
 mod sites;
 mod state;
@@ -104,6 +105,8 @@ impl Run {
         self.world.set_file_system(self.system.rules.file_system);
         let run = self.clone();
         self.world.observe(move |host, happened| run.observe(host, happened));
+        let run = self.clone();
+        self.world.observe_output(move |host, text| run.observe_output(host, text));
         mettle_probes::hook::install(Box::new(self.clone()));
         if self.system.rules.waived.contains(NO_PANIC) {
             self.world.unwind_panics();
@@ -123,6 +126,7 @@ impl Run {
         }
         self.until(self.plan.duration_ns, |_| false).await;
         self.await_progress().await;
+        self.report_panics();
         self.count_disk_effects();
         self.collect_stacks();
         Member::all(self.plan.members).for_each(|member| self.complete_crash(member));
@@ -134,6 +138,7 @@ impl Run {
     fn start_nodes(&self) {
         self.world.spawn(self.clone().supervise());
         self.world.spawn(self.clone().check_exits());
+        self.world.spawn(self.clone().check_panics());
         self.world.spawn(self.clone().check_hangs());
         self.start_checker();
     }

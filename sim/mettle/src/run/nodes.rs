@@ -11,6 +11,7 @@ use mettle_world::host::Host;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 
+use super::exits::Process;
 use super::hangs::Pending;
 use super::impairments::DiskFaults;
 use super::stops::Stopping;
@@ -40,6 +41,7 @@ pub(super) struct NodeState {
     pub(super) has_failed_open: bool,
     pub(super) has_failed_call: bool,
     pub(super) disk: DiskFaults,
+    pub(super) process: Process,
     /// Its first exit that nothing explains. The run continues, to show whether it stays up at all.
     pub(super) unexplained_exit: Option<Finding>,
     /// What the process has reported.
@@ -117,6 +119,7 @@ impl Run {
 
     fn process_starts(&self, state: &mut State, member: Member) {
         self.forget_process(state, member);
+        self.begin_process(state, member);
         let (node, now_ns) = (state.node(member), self.world.now_ns());
         let has_exited = node.exit.as_ref().is_some_and(|(at_ns, _)| node.last_start_ns <= *at_ns);
         (node.started_ns, node.last_start_ns) = (Some(now_ns), now_ns);

@@ -6,6 +6,7 @@ use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 
 use super::impairments::DAMAGE;
+use super::lanes::Purpose;
 use super::nodes::NodeState;
 use super::{Run, State};
 use crate::node::Harness as _;
@@ -45,9 +46,7 @@ impl Run {
         let deadline_ns = self.world.now_ns() + self.plan.converge_ns;
         let mut obstacle = self.await_nodes(deadline_ns).await;
         if obstacle.is_none() {
-            self.state().traffic.is_final = true;
-            self.until(deadline_ns, |state| state.traffic.unfinished().is_none()).await;
-            let unfinished = self.unfinished(&self.state());
+            let unfinished = self.await_final_operations(deadline_ns).await;
             obstacle = if unfinished.is_some() {
                 unfinished
             } else {
@@ -66,6 +65,21 @@ impl Run {
             state.count_check(EVENTUALLY);
         }
         has_converged
+    }
+
+    /// Waits for the final operations, and for a read through each node. Otherwise returns what is wrong.
+    async fn await_final_operations(&self, deadline_ns: u64) -> Option<String> {
+        self.plan_probes(&mut self.state());
+        self.state().traffic.is_final = true;
+        let only_probes_remain = |state: &State| {
+            state.traffic.unfinished().is_none_or(|it| it.purpose != Purpose::Final)
+        };
+        if self.until(deadline_ns, only_probes_remain).await {
+            // The final operations may have used up the time.
+            let deadline_ns = deadline_ns.max(self.world.now_ns() + self.system.rules.recovery_ns);
+            self.until(deadline_ns, |state| state.traffic.unfinished().is_none()).await;
+        }
+        self.unfinished(&self.state())
     }
 
     fn check_progress(&self, state: &mut State, obstacle: Option<String>, deadline_ns: u64) {
@@ -136,12 +150,19 @@ impl Run {
         {
             return Some("`open` does not return".to_owned());
         }
-        let replicas = intact.filter(|(member, _)| state.applying.contains(self.role(**member)));
-        lagging(replicas).or_else(|| state.published.unmet.clone())
+        let replicas =
+            intact.clone().filter(|(member, _)| state.applying.contains(self.role(**member)));
+        let mut silent =
+            intact.filter_map(|(member, node)| self.not_listening(*member, node.last_start_ns));
+        lagging(replicas).or_else(|| state.published.unmet.clone()).or_else(|| silent.next())
     }
 
     fn unfinished(&self, state: &State) -> Option<String> {
-        let op = self.describe(state.traffic.unfinished()?);
+        let step = state.traffic.unfinished()?;
+        if let Purpose::Probe(member) = step.purpose {
+            return Some(self.not_serving(state, step, member));
+        }
+        let op = self.describe(step);
         if state.nodes.values().any(|node| node.opening_since_ns.is_some()) {
             return Some("`open` does not return".to_owned());
         }

@@ -97,6 +97,9 @@ impl Run {
         // An impairment of any node explains the errors of a client.
         let (member, now_ns) = (host.member().unwrap_or(Member::first()), self.world.now_ns());
         state.node(member).is_buggified |= self.system.is_engine();
+        if host.member().is_some() {
+            state.node(member).process.buggified_ns = Some(now_ns);
+        }
         state.service.expect_stale_connections();
         let end_ns = now_ns + self.system.rules.recovery_ns;
         // The extra second spares a busy site a period for each call.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mettle_faults::exits::FatalMessage;
 use mettle_plans::impairment::Impairments;
 use mettle_plans::inject::waiters::Waiters;
 use mettle_reports::timeline::{Leadership, Timeline};
@@ -18,6 +19,7 @@ use super::hangs::Pending;
 use super::lanes::{Step, Traffic};
 use super::nodes::NodeState;
 use super::published::Published;
+use super::serving::Serving;
 use super::sites::Sites;
 use super::triggers::Trap;
 use crate::node::Harness;
@@ -62,7 +64,8 @@ pub(crate) struct State {
     pub(crate) service: Service,
     pub(super) pending: Pending,
     /// The exits that are still to be checked, with their indexes in the timeline.
-    pub(super) unchecked_exits: Vec<(Member, usize)>,
+    pub(super) unchecked_exits: Vec<(Member, usize, FatalMessage)>,
+    pub(super) serving: Serving,
     pub(crate) restarts: u64,
     /// How often each probe was reached.
     pub(crate) probes: BTreeMap<&'static str, u64>,

@@ -1,6 +1,8 @@
 //! The `stop` fault: asks a process to end, and checks that it does so in time and without an error.
 
 use mettle_checker::display::duration;
+use mettle_excuses::Failure;
+use mettle_excuses::table::EXIT_STOP_TIMEOUT;
 use mettle_libc::ExitStatus;
 use mettle_plans::impairment::Impairment::{
     Buggified, ClockDrift, FaultyDisk, SlowDisk, Stalled, Targeted,
@@ -29,7 +31,8 @@ pub(super) struct Stopping {
     pub(super) is_requested: bool,
     /// Whether its main function has returned `Ok`.
     pub(super) has_returned: bool,
-    error: Option<String>,
+    /// Why it has not ended cleanly, and its fatal message.
+    error: Option<(String, String)>,
 }
 
 impl Run {
@@ -82,7 +85,13 @@ impl Run {
     }
 
     /// Records the exit of a process that was asked to stop. Only a clean one may lose no data.
-    pub(super) fn stopped(&self, state: &mut State, member: Member, reason: String) {
+    pub(super) fn stopped(
+        &self,
+        state: &mut State,
+        member: Member,
+        reason: String,
+        message: String,
+    ) {
         let has_returned = state.node(member).stop.has_returned;
         match self.world.exit_status(Host::Member(member)) {
             Some(ExitStatus::Code(0 | TERMINATED)) => state.count_check(GRACEFUL_STOP),
@@ -95,7 +104,7 @@ impl Run {
             }
             _ => {
                 state.traffic.crash();
-                state.node(member).stop.error = Some(reason);
+                state.node(member).stop.error = Some((reason, message));
             }
         }
         self.record_crash(state, member, Some("stop"));
@@ -104,12 +113,29 @@ impl Run {
 
     /// Checks one of the `targets` of a stop.
     fn check_stop(&self, state: &mut State, member: Member, targets: usize, began_ns: u64) {
+        if !state.findings.is_empty() {
+            return;
+        }
+        // A node may wait for its peers or its clients, to hand over its work.
+        let recovery_ns = if self.plan.members > 1 { self.system.rules.recovery_ns } else { 0 };
+        let mut recent = state.impairments.periods(Targeted);
+        recent.retain(|(_, time)| began_ns < time.end.saturating_add(recovery_ns));
+        let is_delayed = !self.system.is_engine() && recent.len() > targets
+            || state.impairments.is_impaired(
+                member,
+                &[Stalled, ClockDrift, FaultyDisk, SlowDisk, Buggified],
+                began_ns,
+            );
         let is_overdue = state.node(member).stop.is_requested;
         let (waiver, is_explained, reason) = match state.node(member).stop.error.take() {
-            _ if !state.findings.is_empty() => return,
-            Some(error) => (
+            Some((error, message)) => (
                 NO_EXIT,
-                self.explains_exit(state, member, began_ns),
+                self.explains_exit(state, member, &message)
+                    || state.excuses.excuse(
+                        &EXIT_STOP_TIMEOUT,
+                        is_delayed.then_some((member, began_ns..u64::MAX)),
+                        &Failure::at(member, self.now_ns(), &message),
+                    ),
                 format!(
                     "{member} stopped with an error: {}; `.allow_exits()` allows this",
                     quote(&error)
@@ -117,11 +143,7 @@ impl Run {
             ),
             None if is_overdue => (
                 NO_HANG,
-                state.impairments.is_impaired(
-                    member,
-                    &[Stalled, ClockDrift, FaultyDisk, SlowDisk, Buggified],
-                    began_ns,
-                ),
+                is_delayed,
                 format!(
                     "{member} does not stop: it still runs after {}; raise `.stop_within()`, or use `.allow_hangs()`",
                     duration(self.system.rules.stop_ns)
@@ -129,11 +151,7 @@ impl Run {
             ),
             None => return,
         };
-        // A node may wait for its peers or its clients, to hand over its work.
-        let recovery_ns = if self.plan.members > 1 { self.system.rules.recovery_ns } else { 0 };
-        let mut recent = state.impairments.periods(Targeted);
-        recent.retain(|(_, time)| began_ns < time.end.saturating_add(recovery_ns));
-        if is_explained || !self.system.is_engine() && recent.len() > targets {
+        if is_explained {
             state
                 .not_checked
                 .insert("a graceful stop that failed, because another fault disturbed it");

@@ -94,6 +94,10 @@ impl Run {
                     continue;
                 }
             };
+            if let Purpose::Probe(member) = step.purpose {
+                self.probe(caller, &step, member);
+                continue;
+            }
             if matches!(step.purpose, Purpose::ReadBack { .. })
                 && let Some((round, member)) = self.just_restarted()
                 && connected_for.replace(round) != Some(round)
@@ -106,8 +110,9 @@ impl Run {
                 continue;
             }
             let pause = if lane == FINAL { RETRY } else { Duration::ZERO };
-            let id = self.record_call(lane, &step);
+            let (id, began_ns) = (self.record_call(lane, &step), self.world.now_ns());
             let answer = caller.call(&step.op, Duration::from_nanos(step.deadline_ns));
+            self.record_service(caller.first(), &step, began_ns, matches!(answer, Answer::Ok(_)));
             match self.record_answer(lane, &step, id, answer) {
                 Answer::Ok(()) if step.is_write => refusals = 0,
                 Answer::Ok(()) => {}
@@ -173,7 +178,9 @@ impl Run {
         let (state, now_ns) = (&mut *self.state(), self.world.now_ns());
         state.pending.end(lane, now_ns);
         state.traffic.end(lane, id, step.purpose, answer, now_ns);
-        self.check_outcome(state, Attempt { lane, step, began_ns, record: Some(id) }, &outcome);
+        if !matches!(step.purpose, Purpose::Probe(_)) {
+            self.check_outcome(state, Attempt { lane, step, began_ns, record: Some(id) }, &outcome);
+        }
         if step.purpose == Purpose::Final {
             self.world.notify();
         }

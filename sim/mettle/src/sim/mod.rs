@@ -288,6 +288,12 @@ impl Sim {
         self.waive(NO_HANG)
     }
 
+    /// Lets `converge` pass although some nodes neither listen nor reply to clients, as a passive standby does.
+    pub fn allow_standbys(mut self) -> Sim {
+        self.0.system.rules.allows_standbys = true;
+        self
+    }
+
     fn waive(mut self, check: &str) -> Sim {
         self.0.system.rules.waived.insert(check.to_owned());
         self

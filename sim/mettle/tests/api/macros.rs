@@ -5,7 +5,7 @@ use std::fs;
 use mettle::models::map::{Map, Op, Reply};
 use mettle::{Answer, Engine, Error, Node, Sim, always, buggify, probe, sometimes};
 
-use crate::systems::{fails, ms, rejects, short, tool};
+use crate::systems::{fails, idle, ms, rejects, short, tool};
 
 /// Leaves a file behind if it crashes within a window of a few microseconds.
 fn narrow_window() -> Sim {
@@ -110,4 +110,23 @@ fn a_failure_names_its_buggify_site() {
     let script = |_| if (0..100).any(|_| misbehaves()) { Err("unhandled".into()) } else { Ok(()) };
     let sim = short(Sim::engine::<Flaky>(1).blocking_script("caller", script), 1, "").seeds(0..4);
     tool("replay", &fails(sim, "script", &["buggify \"flaky call\""]), "the same as recorded");
+}
+
+#[test]
+fn buggify_explains_only_an_exit_of_its_own_process() {
+    let main = |_: Node| -> Result<(), Error> {
+        std::thread::sleep(ms(100));
+        if fs::create_dir("first").is_ok() && (0..1000).any(|_| misbehaves()) {
+            fs::create_dir("has exited")?;
+            return Err("injected".into());
+        }
+        // The next process exits too, if the run lasts that long.
+        std::thread::sleep(ms(3000));
+        if fs::remove_dir("has exited").is_ok() { Err("not injected".into()) } else { idle() }
+    };
+    let sim = Sim::processes(1, main).without_model().blocking_final_check(|_| Ok(()));
+    let sim = short(sim, 1, "").seeds(0..4);
+    let summary = sim.clone().try_run().unwrap().to_string();
+    assert!(summary.contains("exit_buggify"), "{summary}");
+    fails(sim.duration(ms(5000)), "no_exit", &["m1 exited: not injected"]);
 }

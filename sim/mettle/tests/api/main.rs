@@ -7,5 +7,6 @@ mod options;
 mod reports;
 mod roles;
 mod scripts;
+mod serving;
 mod stops;
 mod systems;

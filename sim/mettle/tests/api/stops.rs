@@ -68,3 +68,19 @@ fn a_stop_must_not_fail() {
     });
     fails(stopped(cluster, 2), "graceful_stop", &["cannot drain"]);
 }
+
+#[test]
+fn a_fault_explains_only_a_stop_that_times_out() {
+    let cluster = Sim::processes(2, |node| {
+        node.wait_for_stop();
+        Err(if node.id() == 1 { "the handover timed out" } else { "cannot drain" }.into())
+    });
+    let sim = stopped(cluster, 2);
+    fails(sim.clone(), "graceful_stop", &["timed out"]);
+    let disturbed = |stop: &str| {
+        let pause = "{ kind = 'pause', target = 'all', at = '500ms', for = '100ms' }";
+        short(sim.clone(), 2, &format!("{pause}, {stop}"))
+    };
+    assert!(disturbed(STOP).try_run().unwrap().to_string().contains("exit_stop_timeout"));
+    fails(disturbed(&STOP.replace("m1", "m2")), "graceful_stop", &["cannot drain"]);
+}

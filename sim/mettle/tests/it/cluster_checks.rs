@@ -132,6 +132,8 @@ fn a_steady_cluster_must_reply() {
 #[test]
 fn a_node_must_not_exit() {
     fails(cluster(Quirk::Exits, ""), "no_exit", &["m1 exited"]);
+    let on_another_node = "{ kind = 'kill', target = 'm2', at = '6s', for = '100ms' }";
+    fails(cluster(Quirk::Exits, on_another_node), "no_exit", &["m1 exited", "no I/O error"]);
     assert_eq!(cluster(Quirk::Exits, "").allow_exits().try_run().unwrap().waived, 1);
 }
 

@@ -7,6 +7,7 @@ mod commands;
 mod durability;
 mod engine_checks;
 mod escapes;
+mod exits;
 mod files;
 mod program;
 mod sockets;

@@ -26,6 +26,24 @@ fn a_command_gets_its_inputs_and_its_exit_is_explained() {
 }
 
 #[test(needs(PTRACE))]
+fn a_panic_is_no_exit() {
+    let sim = alone(|_| {
+        Command::new("sh").args(["-c", "echo 'panic: boom'; echo 'goroutine 1 [running]:'; exit 2"])
+    });
+    failure(sim.allow_exits(), &["no_panic: m1 panicked: panic: boom"]);
+}
+
+#[test(needs(PTRACE))]
+fn an_exception_that_ends_only_its_thread_is_a_panic() {
+    let sim = alone(|_| {
+        let output = "Exception in thread \"worker\" java.lang.AssertionError\n";
+        // Without inotify, `tail` sleeps between its reads.
+        Command::new("tail").args(["---disable-inotify", "-f", "/etc/out"]).file("/etc/out", output)
+    });
+    failure(sim, &["no_panic: m1 panicked: Exception in thread \"worker\""]);
+}
+
+#[test(needs(PTRACE))]
 fn a_missing_program_is_named() {
     error(alone(|_| Command::new("no-such-program")), &["\"no-such-program\": it is not in PATH"]);
 }

@@ -9,6 +9,7 @@ use mettle_world::trace::Kind;
 
 use super::address::write_address;
 use super::socket::{Connection, Dial, Socket, State, Step};
+use crate::contacts;
 use crate::kernel::descriptor::{CREATION_FLAGS, ObjectId};
 use crate::kernel::io::Direction;
 use crate::kernel::poll::{READABLE, Readiness};
@@ -31,7 +32,10 @@ impl Kernel {
             Step::SendSyn if dial.give_up_ns <= now_ns => {
                 socket.finish(State::Failed, libc::ETIMEDOUT);
             }
-            Step::ReplyArrives(None) => socket.finish(State::Failed, libc::ECONNREFUSED),
+            Step::ReplyArrives(None) => {
+                contacts::record_send(owner.host, dial.host, now_ns);
+                socket.finish(State::Failed, libc::ECONNREFUSED);
+            }
             Step::ReplyArrives(Some(end)) => {
                 socket.state = State::Connected(Connection::new(end, dial.route));
                 socket.peer = Some(dial.route.to);
@@ -132,6 +136,9 @@ impl Sys<'_> {
                     Kind::Net,
                     format_args!("listen {host} at {address}"),
                 );
+                if !address.ip().is_loopback() {
+                    contacts::record_listen(host, now_ns());
+                }
                 let owner = self.process().socket_owner;
                 self.update_bridge(owner, address.port());
                 self.refresh(id);

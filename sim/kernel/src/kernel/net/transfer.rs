@@ -1,11 +1,13 @@
 //! Sends and receives on a socket of any protocol.
 
 use libc::{MSG_DONTWAIT, MSG_NOSIGNAL, MSG_PEEK, MSG_TRUNC, MSG_WAITALL};
+use mettle_world::host::Host;
 
 use super::address::{Route, read_address, write_address};
 use super::socket::{Socket, State};
+use crate::contacts;
 use crate::kernel::io::{Buffers, Direction, partial};
-use crate::kernel::{Outcome, Sys, errno, escape};
+use crate::kernel::{Outcome, Sys, errno, escape, now_ns};
 use crate::outcome::Event;
 use crate::raw::Arg;
 
@@ -103,6 +105,10 @@ impl Sys<'_> {
         })?;
         if !is_pair {
             self.totals.bytes_sent += len as u64;
+            let peer = to.or_else(|| self.socket(id).ok()?.peer);
+            if let Some(peer) = peer.and_then(|it| Host::of(it.ip().to_canonical())) {
+                contacts::record_send(self.host(), peer, now_ns());
+            }
             if self.process().syncing > 0 {
                 self.tell(Event::SentDuringSync);
             }

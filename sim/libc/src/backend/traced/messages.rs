@@ -56,7 +56,7 @@ impl Inbox {
 
     pub(super) fn print(&mut self, line: &str) {
         if self.has_started {
-            output::log(self.host, format!("{line}\n"));
+            output::print(self.host, format!("{line}\n"));
         }
         if !line.trim().is_empty() {
             self.tail.truncate(TAIL[0] - 1);
