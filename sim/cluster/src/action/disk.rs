@@ -1,5 +1,6 @@
 //! Disk faults that affect individual operations: I/O errors, ignored fsyncs, corruption and latency.
 
+use mettle_faults::exits::DiskError;
 use mettle_observe::wal::Damage;
 use mettle_plans::inject::disk::{files, has_effect, hold, inject};
 use mettle_plans::target::ResolvedTarget;
@@ -25,6 +26,7 @@ pub(super) async fn run(
         }
         inject(&run.environment.disk, id, *member, fault);
         run.cluster.disk_fault(*member, id, files(fault));
+        run.cluster.disk_error(*member, id, DiskError::of(&planned.fault));
     }
     hold(run, &run.environment.disk, planned, resolved, fault).await;
     run.ledger.effect(planned.id, Effect::OnDisk { seen: has_effect(fault) });

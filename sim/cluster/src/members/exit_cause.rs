@@ -1,8 +1,25 @@
 //! Decides whether a fault or the operator explains an exit. Each explains only the kinds of exit that it can cause.
 
+use mettle_excuses::Excuse;
+use mettle_excuses::table::{EXIT_DAMAGE, EXIT_DISK_ERROR, EXIT_STOP_TIMEOUT};
+use mettle_faults::exits::reported_disk_error;
 use mettle_world::disk::{DiskEffect, FileClass};
 
 use crate::target::Cause;
+
+/// Returns the excuse that a fault on the member can have for an exit, and the error that the exit reports.
+pub(super) fn excuse_for(cause: Cause, reason: &str) -> Option<(&'static Excuse, &str)> {
+    // A target has already classified the exit, so its message need not have any particular words.
+    let typed = |excuse: &'static Excuse| (excuse, excuse.errors[0]);
+    Some(match cause {
+        Cause::Error(_) => {
+            reported_disk_error(reason).map_or(typed(&EXIT_DISK_ERROR), |it| (it, reason))
+        }
+        Cause::Damaged(_) | Cause::Lost(_) => typed(&EXIT_DAMAGE),
+        Cause::Hung => typed(&EXIT_STOP_TIMEOUT),
+        Cause::Own => return None,
+    })
+}
 
 /// The effect of one fault on one member's disk.
 #[derive(Clone, Copy, Debug)]
@@ -78,7 +95,12 @@ impl ShutdownPauses {
 /// Returns whether the manual gives this exit for a member that the operator has removed, misconfigured or left in
 /// another history. `is_displaced` means that the operator has also replaced its files.
 pub(super) fn follows_from_operator(cause: Cause, reason: &str, is_displaced: bool) -> bool {
-    const REFUSALS: [&str; 4] = ["--force-new-cluster", "has no member at", "replica", "arbiter"];
+    const REFUSALS: [&str; 4] = [
+        "cannot apply --force-new-cluster",
+        "the cluster has no member at",
+        "--read-replica is set",
+        "--arbiter is set",
+    ];
     match cause {
         Cause::Lost(_) => true,
         // A copy or a restore may be incomplete.
@@ -113,7 +135,8 @@ mod tests {
 
     #[test]
     fn the_operator_explains_no_failure_of_the_member_itself() {
-        let explains = |end: &Cause| follows_from_operator(*end, "a task ended", false);
+        // This is the scope of `exit_refused`.
+        let explains = |end: &Cause| follows_from_operator(*end, "a replica's task ended", false);
         assert_eq!(ENDS.into_iter().filter(explains).collect::<Vec<_>>(), ENDS[4..6]);
         assert!(follows_from_operator(Cause::Own, "cannot apply --force-new-cluster", false));
     }

@@ -24,6 +24,7 @@ use std::time::Duration;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use madsim::time::TimeHandle;
+use mettle_faults::exits::DiskError;
 use mettle_observe::model::{Flags, Machine, Model};
 use mettle_observe::observer::Observer;
 use mettle_platform::Platform;
@@ -75,6 +76,8 @@ struct MemberProcess {
     refused: bool,
     /// The member's disk faults, each with its target files and its effect counters at the last boot.
     disk_faults: BTreeMap<FaultId, (FileClass, DiskEffect)>,
+    /// The error that each planned disk fault returns.
+    disk_errors: BTreeMap<FaultId, DiskError>,
     /// Whether the operator put back an old copy of its files, and no exit has revealed that yet.
     has_old_copy: bool,
     /// Passes the arguments of the next boot to the node's root task.
@@ -133,6 +136,7 @@ impl MemberProcess {
             restarts: Vec::new(),
             refused: false,
             disk_faults: BTreeMap::new(),
+            disk_errors: BTreeMap::new(),
             has_old_copy: false,
             next,
             stop: None,

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mettle_faults::exits::DiskError;
 use mettle_observe::model::Impairment;
 use mettle_scenarios::directed::DirectedTest;
 use mettle_world::disk::{DiskEffect, FileClass, PowerLoss, PowerLossEffect};
@@ -211,6 +212,11 @@ impl Cluster {
     /// Records that a disk fault targets these files of a member, so that it can explain a later exit.
     pub fn disk_fault(&self, number: Member, fault: FaultId, files: FileClass) {
         self.member(number).disk_faults.insert(fault, (files, DiskEffect::default()));
+    }
+
+    /// Records which error a disk fault returns. It then explains no exit that reports the other.
+    pub(crate) fn disk_error(&self, number: Member, fault: FaultId, error: DiskError) {
+        self.member(number).disk_errors.insert(fault, error);
     }
 
     /// Records whether a member's new files are an old copy. That explains one exit for a lost WAL, even after the

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use mettle_excuses::table::{EXIT_OLD_COPY, EXIT_REFUSED};
+use mettle_excuses::{Excuse, Failure};
 use mettle_observe::model::Impairment;
 use mettle_observe::wal::Damage;
 use mettle_reports::timeline::Stop;
@@ -9,12 +11,14 @@ use mettle_world::disk::FileClass;
 use mettle_world::member::Member;
 use tokio::sync::mpsc;
 
-use super::exit_cause::{DiskImpact, follows_from_operator};
+use super::exit_cause::{DiskImpact, excuse_for, follows_from_operator};
 use super::{Cluster, Condition, STARTS_PER_MINUTE_MAX};
 use crate::sabotage::sabotaged;
 use crate::target::{Cause, Ended};
 
 const MINUTE_NS: u64 = 60_000_000_000;
+/// The check that an unexplained exit fails.
+const CHECK: &str = "members_stay_up";
 
 /// A notification to the supervisor about the process of `member` with the boot number `boot_number`.
 #[derive(Debug)]
@@ -56,7 +60,7 @@ impl Cluster {
             Ok(()) => ("stopped".to_owned(), false, Cause::Own),
             Err(Ended { reason, cause, for_good }) => (reason, for_good, cause),
         };
-        let by_disk = self.explained(number, cause);
+        let by_disk = self.disk_explains(number, cause, &reason);
         let is = |what| self.model().is_impaired(number, &[what], now_ns);
         let always = self.model().epoch().is_none()
             || is(Impairment::Contested)
@@ -92,7 +96,14 @@ impl Cluster {
             self.0.observer.disk_damaged(number, Damage::Once);
         }
         self.note(number, format_args!("exited: {reason}"));
-        let explained = by_operator || by_disk || by_pause || by_old_copy;
+        let excuse = match excuse_for(cause, &reason) {
+            Some(excuse) if by_disk || by_pause => Some(excuse),
+            _ if by_old_copy => Some((&EXIT_OLD_COPY, CHECK)),
+            _ => by_operator.then_some((&EXIT_REFUSED, CHECK)),
+        };
+        let explained = sabotaged!("every end is explained")
+            || excuse.is_some_and(|(excuse, error)| self.excuse(number, excuse, error));
+        let reason = if explained { reason } else { self.with_advice(number, reason) };
         let exit =
             Stop { member: number.into(), at_ns: now_ns, back_ns: None, reason, last, explained };
         self.0.exits.lock().expect("no holder panics").push(exit);
@@ -107,16 +118,37 @@ impl Cluster {
         }
     }
 
-    /// Returns whether any fault on the member's disk can have caused an exit of this kind.
-    fn explained(&self, number: Member, end: Cause) -> bool {
-        if sabotaged!("every end is explained") {
-            return true;
+    /// Counts the use of an excuse whose cause the member has now.
+    fn excuse(&self, number: Member, excuse: &Excuse, error: &str) -> bool {
+        let now_ns = self.0.environment.now_ns();
+        let failure = Failure::at(number, now_ns, error);
+        self.model().excuse(excuse, [(number, now_ns..u64::MAX)], &failure)
+    }
+
+    /// Adds why the member's disk faults do not explain its exit, if it has any.
+    fn with_advice(&self, number: Member, reason: String) -> String {
+        if self.member(number).disk_faults.is_empty() {
+            return reason;
         }
-        let faults = self.member(number).disk_faults.clone();
+        format!(
+            "{reason}; a disk fault explains no panic, and only an exit that reports its error or its damage: \
+             fix the server, or remove that fault from the scenario"
+        )
+    }
+
+    /// Returns whether any fault on the member's disk can have caused an exit of this kind, with this message.
+    fn disk_explains(&self, number: Member, end: Cause, reason: &str) -> bool {
+        let Some((excuse, _)) = excuse_for(end, reason) else { return false };
+        let (faults, errors) = {
+            let member = self.member(number);
+            (member.disk_faults.clone(), member.disk_errors.clone())
+        };
         let disk = &self.0.environment.disk;
         faults.into_iter().any(|(fault, (files, before))| {
             let (now, is_on_disk) = (disk.effect_on(number, fault), disk.is_damaged(number, fault));
-            DiskImpact { files, before, now, is_on_disk }.explains(end)
+            let is_other_error = matches!(end, Cause::Error(_))
+                && errors.get(&fault).is_some_and(|error| !error.causes(excuse));
+            !is_other_error && DiskImpact { files, before, now, is_on_disk }.explains(end)
         })
     }
 }

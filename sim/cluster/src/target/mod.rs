@@ -34,6 +34,7 @@ use mettle_world::{environment::Environment, member::Member};
 use crate::error::HarnessError;
 pub use capabilities::Capabilities;
 pub use crash_probes::CRASH_PROBES;
+pub use mettle_faults::exits::reported_disk_error;
 pub use process::{Boot, Cause, Ended, Process};
 pub use scope::Scope;
 pub use tool_run::ToolRun;

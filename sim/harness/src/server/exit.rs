@@ -1,6 +1,6 @@
 //! Classifies the server's exits.
 
-use mettle_cluster::target::{Cause, Ended};
+use mettle_cluster::target::{Cause, Ended, reported_disk_error};
 use mettle_server::mvcc::StoreError;
 use mettle_server::node::Fatal;
 use mettle_server::wal::WalError;
@@ -12,9 +12,13 @@ pub(crate) fn ended(fatal: Fatal) -> Ended {
 
 /// Classifies a fatal error by the kind of disk fault that can cause it.
 fn cause(fatal: &Fatal) -> Cause {
+    let of_disk = |class| match reported_disk_error(&fatal.to_string()) {
+        Some(_) => Cause::Error(class),
+        None => Cause::Own,
+    };
     match fatal {
         // The WAL also fsyncs its parent directory, which belongs to another file class.
-        Fatal::Wal(WalError::Io { path, .. }) => Cause::Error(FileClass::of(&format!("{path}/"))),
+        Fatal::Wal(WalError::Io { path, .. }) => of_disk(FileClass::of(&format!("{path}/"))),
         Fatal::Wal(WalError::Poisoned) => Cause::Error(FileClass::Wal),
         Fatal::Wal(WalError::Corrupt { .. } | WalError::WrongVersion { .. }) => {
             Cause::Damaged(FileClass::Wal)
@@ -24,10 +28,11 @@ fn cause(fatal: &Fatal) -> Cause {
         )
         | Fatal::StateBehindLog { .. } => Cause::Lost(FileClass::State),
         Fatal::Store(error) if error.is_corruption() => Cause::Damaged(FileClass::State),
-        Fatal::Store(_) => Cause::Error(FileClass::State),
+        Fatal::Store(StoreError::Failed) => Cause::Error(FileClass::State),
+        Fatal::Store(_) => of_disk(FileClass::State),
         Fatal::Differs { .. } | Fatal::StateLost { .. } => Cause::Damaged(FileClass::State),
         Fatal::BeyondHelp(fatal) | Fatal::StartsAnew(fatal) => cause(fatal),
-        Fatal::Io { .. } => Cause::Error(FileClass::Any),
+        Fatal::Io { .. } => of_disk(FileClass::Any),
         Fatal::Wal(WalError::WrongIdentity { .. })
         | Fatal::LogBehindState { .. }
         | Fatal::DiskLost { .. }
@@ -54,11 +59,18 @@ mod tests {
     #[test]
     fn an_error_of_the_log_belongs_to_the_files_that_it_names() {
         let of = |path: &str| {
-            let source = std::io::Error::other("no");
+            let source = std::io::Error::other("input/output error");
             cause(&Fatal::Wal(WalError::Io { action: "sync", path: path.to_owned(), source }))
         };
         assert_eq!(of("wal"), Cause::Error(FileClass::Wal));
         assert_eq!(of("wal/0000000000000001.wal"), Cause::Error(FileClass::Wal));
         assert_eq!(of("the data directory"), Cause::Error(FileClass::State));
+    }
+
+    #[test]
+    fn an_error_that_no_fault_injects_is_the_members_own() {
+        let of = |errno| cause(&Fatal::io("rename")(std::io::Error::from_raw_os_error(errno)));
+        let (enoent, enospc) = (2, 28);
+        assert_eq!([of(enoent), of(enospc)], [Cause::Own, Cause::Error(FileClass::Any)]);
     }
 }

@@ -1,86 +1,103 @@
 //! Finds out from a process's output why it has exited.
 
+use mettle_excuses::table::EXIT_DAMAGE;
 use mettle_exec::ExitStatus;
+use mettle_faults::exits::{self, Ending, FatalMessage, mentions, reported_disk_error};
 use mettle_world::disk::FileClass;
 
 use crate::target::{Cause, Ended};
 
 const REASON_CHARS_MAX: usize = 400;
 
-/// What etcd prints when it is not, or not yet, in its cluster's member list.
-const NOT_A_MEMBER: [&str; 5] = [
-    "removed from the cluster",
-    "permanently removed",
-    "failed to find local ID",
-    "cannot fetch cluster info",
-    "error validating peerURLs",
+/// What etcd logs when it learns of its removal. It then shuts down, without a fatal line.
+const REMOVED: [&str; 2] = ["removed from the cluster", "permanently removed"];
+
+/// The fatal messages of a member that is not yet, or no longer, in its cluster's member list.
+const NOT_A_MEMBER: [&str; 3] =
+    ["failed to find local ID", "cannot fetch cluster info", "error validating peerURLs"];
+
+/// How etcd and `mettled` report damaged or lost files, beyond the usual words.
+const DAMAGE: [&str; 14] = [
+    "already been bootstrapped",
+    "failed to find database snapshot file",
+    "failed to read WAL",
+    "invalid database",
+    "max entry size limit exceeded",
+    "wal: slice bounds out of range",
+    "snapshot not found",
+    "snapshot mismatch",
+    "proto: ",
+    "unexpected block type",
+    "conflicting metadata",
+    "was lost",
+    "belongs to",
+    "rejects this member",
+];
+
+/// bbolt has no checksums and no logger. It reports a damaged page by calling `panic`, with one of these messages.
+const DAMAGED_PAGE: [&str; 5] = [
+    "panic: freepages: failed to get all reachable pages",
+    "panic: assertion failed: Page expected to be",
+    "panic: assertion failed: page ",
+    "panic: invalid page type",
+    "panic: invalid freelist page",
 ];
 
 /// The lines that matter for an exit.
 #[derive(Default)]
 pub(super) struct Output {
-    first_fatal: Option<String>,
-    last: String,
-    is_not_a_member: bool,
+    lines: exits::Output,
+    is_removed: bool,
 }
 
 impl Output {
-    pub(super) fn add(&mut self, line: &str) {
-        let starts = [
-            "panic: ",
-            "fatal error: ",
-            "error: ",
-            "flag provided but not defined",
-            r#"{"level":"fatal""#,
-            r#"{"level":"panic""#,
-        ];
-        if starts.iter().any(|it| line.starts_with(it)) {
-            self.first_fatal.get_or_insert_with(|| line.to_owned());
-        }
-        self.is_not_a_member |= NOT_A_MEMBER.iter().any(|it| line.contains(it));
-        line.clone_into(&mut self.last);
-    }
-
-    fn reason(&self) -> String {
-        summary(self.first_fatal.as_ref().unwrap_or(&self.last))
-    }
-
-    pub(super) fn is_io_error(&self) -> bool {
-        let reason = self.reason().to_lowercase();
-        ["input/output error", "no space left"].iter().any(|it| reason.contains(it))
+    pub(super) fn add(&mut self, now_ns: u64, line: &str) {
+        self.is_removed |= REMOVED.iter().any(|it| line.contains(it));
+        self.lines.add_line(now_ns, line);
     }
 
     /// `may_be_damaged` means that the plan lets faults damage the member's files.
-    pub(super) fn explain(&self, status: ExitStatus, may_be_damaged: bool) -> Ended {
-        let line = self.reason();
-
-        let (cause, for_good) = if self.is_not_a_member && !self.is_io_error() {
-            (Cause::Lost(FileClass::Wal), false)
-        } else if may_be_damaged && !self.is_io_error() {
-            (Cause::Lost(FileClass::Any), true)
-        } else {
-            // This explains the exit only if this very process has received an injected error.
-            (Cause::Error(FileClass::Any), false)
+    pub(super) fn explain(
+        &mut self,
+        now_ns: u64,
+        status: ExitStatus,
+        may_be_damaged: bool,
+    ) -> Ended {
+        let (status, code) = match status {
+            ExitStatus::Signal(signal) => (format!("signal {signal}"), None),
+            ExitStatus::Code(code) => (format!("exit code {code}"), Some(code)),
+            _ => ("exit".to_owned(), None),
         };
-        let status = match status {
-            ExitStatus::Signal(signal) => format!("signal {signal}"),
-            ExitStatus::Code(code) => format!("exit code {code}"),
-            _ => "exit".to_owned(),
+        let message = self.lines.fatal_message(now_ns, code);
+        let cause = match code.map(|_| self.cause(&message)) {
+            Some(Cause::Lost(FileClass::Any)) if !may_be_damaged => Cause::Own,
+            cause => cause.unwrap_or(Cause::Own),
         };
-        let line: String = printable(&line).chars().take(REASON_CHARS_MAX).collect();
+        let line: String = printable(&message.text).chars().take(REASON_CHARS_MAX).collect();
         Ended {
             reason: if line.is_empty() { status } else { format!("{status}: {line}") },
             cause,
-            for_good,
+            for_good: cause == Cause::Lost(FileClass::Any),
         }
     }
-}
 
-/// Returns the message and the error of a JSON log line, or else the whole line.
-fn summary(line: &str) -> String {
-    let json = serde_json::from_str::<serde_json::Value>(line).unwrap_or_default();
-    let fields: Vec<_> = ["msg", "error"].iter().filter_map(|key| json[key].as_str()).collect();
-    if fields.is_empty() { line.to_owned() } else { fields.join(": ") }
+    fn cause(&self, FatalMessage { text, ending }: &FatalMessage) -> Cause {
+        match ending {
+            Ending::Panic if DAMAGED_PAGE.iter().any(|it| text.starts_with(it)) => {
+                Cause::Lost(FileClass::Any)
+            }
+            Ending::Panic => Cause::Own,
+            _ if reported_disk_error(text).is_some() => Cause::Error(FileClass::Any),
+            Ending::Exit if self.is_removed => Cause::Lost(FileClass::Wal),
+            _ if mentions(text, &NOT_A_MEMBER) || mentions(text, &REMOVED) => {
+                Cause::Lost(FileClass::Wal)
+            }
+            _ if mentions(text, EXIT_DAMAGE.errors) || mentions(text, &DAMAGE) => {
+                Cause::Lost(FileClass::Any)
+            }
+            _ => Cause::Own,
+        }
+    }
 }
 
 pub(super) fn printable(line: &str) -> String {
@@ -91,15 +108,48 @@ pub(super) fn printable(line: &str) -> String {
 mod tests {
     use super::*;
 
-    #[test]
-    fn the_reason_is_the_first_fatal_line() {
+    const STACK: &str = "goroutine 1 [running]:";
+
+    fn ended(lines: &[&str], may_be_damaged: bool) -> Ended {
         let mut output = Output::default();
-        let fatal = r#"{"level":"panic","msg":"failed to open","error":"bad\u001bpage"}"#;
-        for line in ["starting", fatal, "panic: failed to open", "goroutine 1"] {
-            output.add(line);
-        }
-        let ended = output.explain(ExitStatus::Code(2), false);
-        assert_eq!(ended.reason, "exit code 2: failed to open: bad page");
+        lines.iter().for_each(|line| output.add(0, line));
+        output.explain(0, ExitStatus::Code(2), may_be_damaged)
+    }
+
+    #[test]
+    fn a_logged_panic_reports_its_error() {
+        let logged =
+            r#"{"level":"panic","msg":"failed to open","error":"db:\u001binput/output error"}"#;
+        let ended = ended(&["starting", logged, "panic: failed to open", STACK], false);
+        assert_eq!(ended.reason, "exit code 2: failed to open: db: input/output error");
         assert_eq!(ended.cause, Cause::Error(FileClass::Any));
+    }
+
+    #[test]
+    fn an_earlier_line_does_not_explain_a_crash() {
+        let warning = r#"{"level":"warn","msg":"failed to defragment","error":"no space left"}"#;
+        let fatal = r#"{"level":"fatal","msg":"range failed to find revision pair"}"#;
+        for earlier in [warning, "the member has been permanently removed from the cluster"] {
+            for crash in [&[fatal][..], &["panic: runtime error: slice bounds out of range", STACK]]
+            {
+                assert_eq!(ended(&[&[earlier][..], crash].concat(), true).cause, Cause::Own);
+            }
+        }
+    }
+
+    #[test]
+    fn only_a_plan_with_damage_expects_a_report_of_it() {
+        let wal = r#"{"level":"fatal","msg":"discovery failed","error":"walpb: crc mismatch"}"#;
+        for lines in [&[wal][..], &["panic: invalid page type: 4: 0", STACK]] {
+            assert_eq!(ended(lines, true).cause, Cause::Lost(FileClass::Any));
+            assert_eq!(ended(lines, false).cause, Cause::Own);
+        }
+    }
+
+    #[test]
+    fn a_removed_member_shuts_down() {
+        let lines =
+            ["the member has been permanently removed from the cluster", "a", "b", "c", "d"];
+        assert_eq!(ended(&lines, false).cause, Cause::Lost(FileClass::Wal));
     }
 }

@@ -26,7 +26,7 @@ use tokio::sync::watch;
 use super::exit::{Output, printable};
 use super::{Identity, command};
 use crate::target::executable::{Programs, probes};
-use crate::target::{Boot, Ended};
+use crate::target::{Boot, Cause, Ended};
 
 /// New members of etcd that start at the same instant each wait a second for every peer.
 const FIRST_START_GAP_NS: u64 = 100_000_000;
@@ -39,6 +39,7 @@ struct State {
     chosen: &'static Programs,
     machines: Machines,
     observer: Observer,
+    environment: Environment,
     /// The plan's function probes, by the name of the function.
     probes: BTreeMap<&'static str, &'static str>,
     /// The breakpoints in each program.
@@ -94,6 +95,7 @@ pub(crate) fn start(
         chosen,
         machines: Machines::new(streams, net, disk, clock, trace),
         observer: observer.clone(),
+        environment: environment.clone(),
         probes,
         functions,
         running: RefCell::default(),
@@ -130,8 +132,8 @@ pub(super) async fn run(boot: Boot, stop: BoxFuture<'static, ()>) -> Result<(), 
         // After a graceful stop, etcd raises the signal again.
         Ok((ExitStatus::Code(0) | ExitStatus::Signal(libc::SIGTERM), true)) => return Ok(()),
         Ok((status, _)) => {
-            let ended = output.borrow().explain(status, boot.spec.unrestricted);
-            if state.machines.totals().syncs > 0 || output.borrow().is_io_error() {
+            let ended = output.borrow_mut().explain(now_ns(), status, boot.spec.unrestricted);
+            if state.machines.totals().syncs > 0 || matches!(ended.cause, Cause::Error(_)) {
                 return Err(ended);
             }
             format!(
@@ -152,7 +154,7 @@ pub(crate) fn start_proxy(spec: &RunSpec, root_password: Option<String>) {
     let process = state.machines.spawn(Host::Client(ClientNumber::PROXY), command, sleep_until);
     madsim::task::spawn_local(async move {
         let reason = match async { process?.await.map_err(io::Error::other) }.await {
-            Ok(status) => output.borrow().explain(status, false).reason,
+            Ok(status) => output.borrow_mut().explain(now_ns(), status, false).reason,
             Err(error) => error.to_string(),
         };
         state.failure.send_replace(format!("the proxy has ended: {reason}"));
@@ -234,6 +236,10 @@ impl State {
     }
 }
 
+fn now_ns() -> u64 {
+    state().environment.now_ns()
+}
+
 async fn sleep_until(at_ns: u64) {
     mettle_world::clock::until(&TimeHandle::current(), at_ns).await;
 }
@@ -241,7 +247,7 @@ async fn sleep_until(at_ns: u64) {
 fn log_to(output: Rc<RefCell<Output>>) -> impl FnMut(&str) {
     move |line| {
         tracing::info!(target: "mettle_server::output", "{}", printable(line));
-        output.borrow_mut().add(line);
+        output.borrow_mut().add(now_ns(), line);
     }
 }
 
