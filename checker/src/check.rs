@@ -20,6 +20,7 @@ use crate::minimize::minimize;
 use crate::model::Store;
 use crate::partly_checked;
 use crate::rejection::refusals;
+use crate::releases::Releases;
 use crate::serializable::{SERIALIZABLE, serializable};
 use crate::session::sessions;
 use crate::skipped::{Examination, Skip, Skipped};
@@ -34,6 +35,19 @@ pub fn check(history: &History, options: &Options) -> Report {
 
 /// Checks a history against etcd's API guarantees, and counts what could not be checked in full.
 pub fn examine(history: &History, options: &Options) -> Examination {
+    Releases::default().examine(history, options)
+}
+
+impl Releases {
+    /// Like [`examine`], but excuses the known deviations of these releases.
+    pub fn examine(&self, history: &History, options: &Options) -> Examination {
+        let mut examination = run_checks(history, options, self);
+        history.records.iter().for_each(|record| self.count(record, examination.skipped.uses()));
+        examination
+    }
+}
+
+fn run_checks(history: &History, options: &Options, releases: &Releases) -> Examination {
     let mut figures = count(history);
     let needed = needed_bytes(history);
     if let Some(verdict) = precheck(history, needed, options) {
@@ -46,6 +60,7 @@ pub fn examine(history: &History, options: &Options) -> Examination {
     let mut checks = before(history, &streams, &mut figures, settings.replaced);
     checks.push(refusals(&history.records, settings));
     let (mut store, inferred) = initial_store(history);
+    store.releases = releases.clone();
     let range = CheckedRange::whole(store.revision());
     let before = Before::of(&store, settings);
     let known = Leases::new(&history.records, &before, u64::MAX);
@@ -70,7 +85,7 @@ pub fn examine(history: &History, options: &Options) -> Examination {
     if has_timelines {
         history.records.iter().for_each(|record| timelines.add(record, tolerance_ns));
     }
-    let asked = CheckInputs { case, inferred, tolerance_ns, spare, settings };
+    let asked = CheckInputs { case, inferred, tolerance_ns, spare, settings, releases };
     let found = match case.ops(&ends) {
         Ok(mut ops) => {
             ops.timelines = has_timelines.then(|| known.scope(&timelines));
@@ -101,6 +116,7 @@ struct CheckInputs<'a> {
     /// Whether there is enough memory to check copies of the history, as the minimizer does.
     spare: bool,
     settings: &'a ClusterSettings,
+    releases: &'a Releases,
 }
 
 /// The results of ordering the operations.
@@ -192,6 +208,7 @@ impl CheckInputs<'_> {
     /// Checks whether an early lease expiry would make the history linearizable.
     fn early(&self) -> Option<Early> {
         let (mut store, _) = initial_store(self.case.history);
+        store.releases = self.releases.clone();
         self.case.leases?.prepare(&mut store);
         expired_early(&self.case, store, self.tolerance_ns)
     }

@@ -44,6 +44,7 @@ mod minimize;
 pub mod model;
 mod partly_checked;
 mod rejection;
+mod releases;
 mod serializable;
 pub mod service;
 mod session;
@@ -57,6 +58,7 @@ pub use budget::{Options, needed_bytes};
 pub use check::{check, examine, sufficient};
 pub use cluster_settings::ClusterSettings;
 pub use guarantees::{CHECKERS, GUARANTEES};
+pub use releases::Releases;
 pub use skipped::{Examination, Skipped};
 pub use verdict::{
     Check, Figures, Guarantee, Inconclusive, LINEARIZABILITY, Report, Verdict, Violation,

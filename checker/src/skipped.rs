@@ -1,5 +1,6 @@
 //! Counts what the checker skipped or approximated, so that `legal` claims no more than was checked.
 
+use mettle_excuses::Uses;
 use serde::{Serialize, Serializer};
 
 use crate::verdict::Report;
@@ -67,7 +68,7 @@ const TEXTS: [(&str, &str); Skip::AmbiguousWriter as usize + 1] = [
 
 /// What was not checked in full. Serializes as a map from a stable name to a count.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Skipped([u64; TEXTS.len()]);
+pub struct Skipped([u64; TEXTS.len()], Uses);
 
 impl Skipped {
     /// Counts the drains of a queue, each of which is checked as concurrent dequeues.
@@ -91,6 +92,15 @@ impl Skipped {
             .map(|((_, text), count)| format!("{text} ({count})"))
     }
 
+    /// Returns the name of each excuse that accepted a response, with the number of its uses.
+    pub fn excuses(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.1.counts()
+    }
+
+    pub(crate) fn uses(&mut self) -> &mut Uses {
+        &mut self.1
+    }
+
     #[inline]
     pub(crate) fn add(&mut self, skip: Skip, count: usize) {
         self.0[skip as usize] += count as u64;
@@ -100,6 +110,7 @@ impl Skipped {
         for (sum, count) in self.0.iter_mut().zip(other.0) {
             *sum += count;
         }
+        self.1.merge(&other.1);
     }
 }
 

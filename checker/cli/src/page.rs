@@ -135,7 +135,7 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
         violation,
         revision,
         scene,
-        run: serde_json::json!({ "not_checked": skipped.lines().collect::<Vec<_>>() }),
+        run: serde_json::json!({ "not_checked": skipped.lines().collect::<Vec<_>>(), "excused": mettle_excuses::listed(skipped.excuses()) }),
     };
     page.render()
 }

@@ -35,8 +35,6 @@ pub enum Members {
 pub enum Interval {
     /// While the cause lasts.
     During,
-    /// While it lasts, and for this many ms afterwards.
-    AndAfterMs(u64),
     /// From its beginning to the end of the run.
     FromThenOn,
 }
@@ -114,7 +112,6 @@ impl Excuse {
     pub fn covers(&self, cause: &Cause, failure: &Failure<'_>) -> bool {
         let end_ns = match self.interval {
             Interval::During => cause.time.end,
-            Interval::AndAfterMs(ms) => cause.time.end.saturating_add(ms * 1_000_000),
             Interval::FromThenOn => u64::MAX,
         };
         let has = |part: &&str| {

@@ -13,10 +13,13 @@ const HEAD: &str = "\
 <!-- Generated from checker/excuses/src/table/: UPDATE_EXPECT=1 cargo test -p mettle-excuses -->
 
 An *excuse* lets a [check](../guarantees.md) accept a failure because of a fault, or of a server's known deviation. It covers
-only the members, the interval and the errors in its row. An error is the id of a check, or part of the server's message.
+only the members, the interval and the errors in its row. An error is the id of a check, or part of a message.
 
-A verdict counts each use on its line `excused`, and as `excuse NAME` under `seen` in `verdict.json`. `--json` has the counts
-as `excuses`, and a sweep's as `coverage.excuses`.
+A *use* is a failure that was accepted, or a case that was skipped. A verdict counts them on its line `excused`, and as
+`excuse NAME` under `seen` in `verdict.json`. `--json` has the counts as `excuses`, and a sweep's as `coverage.excuses`.
+
+The simulator takes a member's release from its `Status`. `mettle-check` excuses a deviation only with `--server-release`, or
+in a history that the simulator wrote.
 ";
 
 fn all() -> impl Iterator<Item = &'static Excuse> {
@@ -35,7 +38,6 @@ fn each_entry_covers_nothing_outside_its_scope() {
         assert_eq!(covers(2, 10, error), excuse.members == Members::Any, "{name}");
         let end_ns = match excuse.interval {
             Interval::During => 20,
-            Interval::AndAfterMs(ms) => 20 + ms * 1_000_000,
             Interval::FromThenOn => u64::MAX,
         };
         assert!(covers(1, end_ns - 1, error) && !covers(1, end_ns, error), "{name}");
@@ -95,9 +97,8 @@ fn row(excuse: &Excuse) -> String {
         }
     };
     let interval = match excuse.interval {
-        Interval::During => "while it lasts".to_owned(),
-        Interval::AndAfterMs(ms) => format!("until {ms} ms after it"),
-        Interval::FromThenOn => "from then on".to_owned(),
+        Interval::During => "while it lasts",
+        Interval::FromThenOn => "from then on",
     };
     let errors = excuse.errors.join("`, `");
     format!("| [`{name}`](../../{file}) | {cause} | {members} | {interval} | `{errors}` |")

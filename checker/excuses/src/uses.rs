@@ -48,6 +48,12 @@ impl Uses {
     }
 }
 
+impl FromIterator<(&'static str, u64)> for Uses {
+    fn from_iter<I: IntoIterator<Item = (&'static str, u64)>>(counts: I) -> Uses {
+        Uses(counts.into_iter().collect())
+    }
+}
+
 /// Returns the name and the count of each excuse in a verdict's `seen`.
 pub fn counted(seen: &BTreeMap<String, u64>) -> impl Iterator<Item = (&str, u64)> {
     seen.iter().filter_map(|(name, count)| Some((name.strip_prefix(COUNTER)?, *count)))

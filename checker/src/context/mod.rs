@@ -10,14 +10,16 @@ mod tests;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use mettle_excuses::{Excuse, Failure, Uses, table};
 use serde::{Deserialize, Serialize};
 
 use crate::access::{self, AccessHistory};
 use crate::epochs::{self, Reset};
-use crate::history::{Blob, History, Outcome, PlainOp, Record};
+use crate::header::headers;
+use crate::history::{Blob, History, Outcome, PlainOp, Record, Response};
 use crate::rejection::refusals;
 use crate::skipped::Skip;
-use crate::{Check, ClusterSettings, Examination, Options, Report, Skipped, Verdict};
+use crate::{Check, ClusterSettings, Examination, Options, Releases, Report, Skipped, Verdict};
 pub use epoch::{Epoch, Outsider};
 
 /// The circumstances of a complete recording: one in which no other client wrote.
@@ -49,6 +51,9 @@ pub struct Context {
     pub resets: Vec<Reset>,
     /// The permissions and locks of each epoch that had any.
     pub access: Vec<AccessHistory>,
+    /// The releases of etcd that the members ran.
+    #[serde(skip_serializing_if = "Releases::is_empty")]
+    pub releases: Releases,
 }
 
 impl Context {
@@ -72,18 +77,15 @@ impl Context {
         history: &History,
         options: &Options,
     ) -> (Examination, BTreeMap<&'static str, u64>) {
-        let lease_tolerance_ns = options.lease_tolerance_ns.saturating_add(self.clock_gain_ns);
-        let within =
-            Options { cluster: self.settings(options, u64::MAX), lease_tolerance_ns, ..*options };
         let (mut report, mut times) = (access::empty_report(), BTreeMap::new());
         let mut skipped = Skipped::default();
         if self.epochs.iter().all(Epoch::is_whole_run) {
-            Examination { report, skipped } = crate::examine(history, &within);
+            Examination { report, skipped } = self.examine(history, options);
         } else {
             for part in
                 (0..self.epochs.len()).filter_map(|it| epoch::history(history, &self.epochs, it))
             {
-                let part = crate::examine(&part, &within);
+                let part = self.examine(&part, options);
                 skipped.merge(&part.skipped);
                 merge(&mut report, part.report);
             }
@@ -93,10 +95,15 @@ impl Context {
             let verdict = crate::sufficient(&report.figures);
             add(&mut report, Check { name: crate::verdict::ASSUMPTIONS, verdict, examined: 0 });
         }
-        for until_ns in self.quota_from_ns.into_iter().chain(self.corrupt_from_ns) {
-            let earlier =
-                history.records.iter().filter(|it| it.return_ns.is_some_and(|ns| ns < until_ns));
-            let check = refusals(earlier, &self.settings(options, until_ns));
+        let alarms =
+            [(table::NO_SPACE, self.quota_from_ns), (table::CORRUPT_ALARM, self.corrupt_from_ns)];
+        for (excuse, from_ns) in alarms {
+            let Some(from_ns) = from_ns else { continue };
+            let unexcused = history
+                .records
+                .iter()
+                .filter(|it| is_unexcused(it, &excuse, from_ns, skipped.uses()));
+            let check = refusals(unexcused, &self.settings(options));
             let check = crate::check::conclude(
                 vec![Check { examined: 0, ..check }],
                 crate::Figures::default(),
@@ -125,21 +132,52 @@ impl Context {
         (Examination::new(report, skipped), times)
     }
 
-    /// Returns the settings that apply to responses before `until_ns`.
-    fn settings(&self, options: &Options, until_ns: u64) -> ClusterSettings {
-        let (given, applies) =
-            (options.cluster, |from: Option<u64>| from.is_some_and(|ns| ns < until_ns));
+    /// Checks one epoch.
+    fn examine(&self, history: &History, options: &Options) -> Examination {
+        let (mut within, mut uses) = (*options, Uses::default());
+        within.cluster = self.settings(options);
+        // `check` decides about each error of an alarm.
+        within.cluster.quota |= self.quota_from_ns.is_some();
+        within.cluster.corrupt |= self.corrupt_from_ns.is_some();
+        let mut excuses = |excuse: &Excuse, error: &str| {
+            uses.excuse(excuse, [(0_u64, 0..u64::MAX)], &Failure::at(0_u64, 0, error))
+        };
+        within.cluster.replaced |= self.replaced
+            && headers(&history.records, false).verdict != Verdict::Legal
+            && excuses(&table::REPLACED_MEMBER, "new member id at an address");
+        if self.clock_gain_ns > 0
+            && history.records.iter().any(|it| it.request.op().is_lease())
+            && excuses(&table::FAST_CLOCK, "early expiry")
+        {
+            within.lease_tolerance_ns =
+                within.lease_tolerance_ns.saturating_add(self.clock_gain_ns);
+        }
+        let mut examination = self.releases.examine(history, &within);
+        examination.skipped.uses().merge(&uses);
+        examination
+    }
+
+    /// Returns the settings without any excuse.
+    fn settings(&self, options: &Options) -> ClusterSettings {
+        let given = options.cluster;
         ClusterSettings {
             auth: given.auth || !self.access.is_empty(),
-            quota: given.quota || applies(self.quota_from_ns),
-            corrupt: given.corrupt || applies(self.corrupt_from_ns),
-            replaced: given.replaced || self.replaced,
             every_grant: true,
             max_txn_ops: self.max_txn_ops.unwrap_or(options.cluster.max_txn_ops),
             max_request_bytes: self.max_request_bytes.unwrap_or(options.cluster.max_request_bytes),
             election_timeout_ms: self.election_timeout_ms,
+            ..given
         }
     }
+}
+
+/// Returns whether a record has the error of an alarm, but lies outside the scope of its excuse.
+fn is_unexcused(record: &Record, excuse: &Excuse, from_ns: u64, uses: &mut Uses) -> bool {
+    let Some(Response::Error(error)) = &record.response else { return false };
+    let time = record.call_ns..=record.return_ns.unwrap_or(u64::MAX);
+    let failure = Failure::new(record.member, time, &error.message);
+    excuse.errors.iter().any(|it| error.message.ends_with(it))
+        && !uses.excuse(excuse, [(0_u64, from_ns..u64::MAX)], &failure)
 }
 
 fn merge(report: &mut Report, part: Report) {

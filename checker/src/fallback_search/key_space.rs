@@ -4,7 +4,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use crate::display;
 use crate::history::{Header, Outcome, Record, Request, Response};
-use crate::model::{Refusal, Store, differ};
+use crate::model::{Refusal, Store};
 use mettle_search::Model;
 
 /// The model of the key space.
@@ -62,7 +62,8 @@ impl Model for KeySpace {
         let expected =
             next.store.execute(&record.request).map_err(|refusal| refusal.text().to_owned())?;
         if let (Outcome::Ok, Some(got)) = (record.outcome, &record.response) {
-            differ(&record.request, &expected, got)
+            next.store
+                .differ(record, &expected, got)
                 .map_err(|mismatch| format!("it returned {}", display::mismatch(&mismatch)))?;
             let revision = next.store.revision();
             if let Some(header) = header(got).filter(|header| header.revision != revision) {

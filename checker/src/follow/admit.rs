@@ -54,6 +54,7 @@ impl Follower {
 
     fn count(&mut self, record: &Record) {
         partly_checked::count(record, &self.origin, &self.options.cluster, &mut self.skipped);
+        self.releases.count(record, self.skipped.uses());
         if record.request.op().is_operation() {
             match record.outcome {
                 Outcome::Ok => self.figures.ok += 1,

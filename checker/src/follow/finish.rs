@@ -2,7 +2,7 @@
 
 use super::window::Status;
 use super::{Follower, Held, START_REMEDY};
-use crate::check::{conclude, examine, sufficient, unplaced};
+use crate::check::{conclude, sufficient, unplaced};
 use crate::guarantees::GUARANTEES;
 use crate::header::HEADER;
 use crate::history::{History, Record, Role};
@@ -94,7 +94,8 @@ impl Follower {
     fn whole(&mut self, held: Vec<Held>) -> Report {
         let records = held.into_iter().map(|held| held.record).collect();
         let history = History { origin: self.origin.clone(), records };
-        let Examination { report, skipped } = examine(&history, &self.options.check_options());
+        let Examination { report, skipped } =
+            self.releases.examine(&history, &self.options.check_options());
         self.skipped = skipped;
         self.ledger.excused.clear();
         self.show(&report.verdict, &history.records);

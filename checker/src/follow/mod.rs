@@ -46,6 +46,7 @@ use crate::history::{Origin, Record, Role};
 use crate::linearizability::Bounds;
 use crate::linearizability::follow_support::ambiguity::AmbiguousRevision;
 use crate::model::Store;
+use crate::releases::Releases;
 use crate::skipped::{Skip, Skipped};
 use crate::verdict::{Figures, LINEARIZABILITY, Verdict};
 use crate::{Contradiction, display, rejection};
@@ -80,6 +81,7 @@ struct Held {
 pub struct Follower {
     origin: Origin,
     options: FollowOptions,
+    releases: Releases,
     /// The store at the last checked revision, or `None` until a record gives the initial store.
     store: Option<Store>,
     /// The return time of the first record, if that record gives the initial store.
@@ -134,6 +136,7 @@ impl Follower {
         Follower {
             origin,
             options,
+            releases: Releases::default(),
             store: known.then(Store::default),
             begun: 0,
             ids: Runs::default(),
@@ -169,6 +172,15 @@ impl Follower {
             responses: 0,
             figures: Figures::default(),
         }
+    }
+
+    /// Makes a new follower excuse the known deviations of these releases.
+    #[must_use]
+    pub fn with_releases(mut self, releases: Releases) -> Self {
+        if let Some(store) = &mut self.store {
+            store.releases = releases.clone();
+        }
+        Follower { releases, ..self }
     }
 
     /// Advances the watermark: promises that every record called before `ns` has been pushed. The

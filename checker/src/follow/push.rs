@@ -35,9 +35,10 @@ impl Follower {
         if self.store.is_none() {
             let origin = self.origin.clone();
             let first = History { origin, records: vec![record.clone()] };
-            let given = initial_store::given(&first)
+            let mut given = initial_store::given(&first)
                 .map_err(|cause| self.flaw(&record, (cause, START_REMEDY)))?;
-            if let Some(store) = &given {
+            if let Some(store) = &mut given {
+                store.releases = self.releases.clone();
                 self.ledger.begin(store);
             }
             self.store = given;

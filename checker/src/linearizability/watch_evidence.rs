@@ -7,7 +7,7 @@ use super::by_revision::ByRevision;
 use super::ops::Ops;
 use crate::display;
 use crate::history::{Event, EventType, KeyValue, Record, RecordedFields, Request, Response};
-use crate::model::{Change, Mismatch, Scope, Store, View, differ};
+use crate::model::{Change, Mismatch, Scope, Store, View};
 use crate::streams::{Refused, Streams, Watcher};
 
 /// One event that a watcher received.
@@ -256,5 +256,5 @@ pub(crate) fn local_answer(ops: &Ops<'_>, place: u32, view: View<'_>) -> Result<
         _ => return Ok(()),
     };
     ops.recorded.fade(&mut expected);
-    differ(&record.request, &expected, got)
+    view.differ(record, &expected, got)
 }

@@ -4,25 +4,50 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use super::mismatch::{Place, Scope, Step, Verdict};
-use super::read::{FORGOTTEN, order};
+use super::read::{FORGOTTEN, View, order};
+use super::store::Store;
 use crate::history::{
-    Blob, DeleteRangeResponse, Header, KeyValue, PutResponse, RangeRequest, RangeResponse, Request,
-    RequestOp, Response, ResponseOp, SortOrder, SortTarget, TxnRequest, TxnResponse,
+    Blob, DeleteRangeResponse, Header, KeyValue, PutResponse, RangeRequest, RangeResponse, Record,
+    Request, RequestOp, Response, ResponseOp, SortOrder, SortTarget, TxnRequest, TxnResponse,
 };
+use crate::releases::reads_index;
 
 /// Returns the first difference between the `expected` and the recorded response. Ignores the top-level header.
 pub fn differ(request: &Request, expected: &Response, got: &Response) -> Verdict {
+    response(request, expected, got, false)
+}
+
+impl Store {
+    /// Like [`differ`], but allows the known deviations of the server that responded to `record`.
+    pub(crate) fn differ(&self, record: &Record, expected: &Response, got: &Response) -> Verdict {
+        response(&record.request, expected, got, self.releases.may_omit_lease(record))
+    }
+}
+
+impl View<'_> {
+    /// See [`Store::differ`].
+    pub(crate) fn differ(self, record: &Record, expected: &Response, got: &Response) -> Verdict {
+        self.store.differ(record, expected, got)
+    }
+}
+
+fn response(
+    request: &Request,
+    expected: &Response,
+    got: &Response,
+    may_omit_lease: bool,
+) -> Verdict {
     let top = &Place::TOP;
     match (request, expected, got) {
         (Request::Range(request), Response::Range(expected), Response::Range(got)) => {
-            range(top, request, expected, got)
+            range(top, request, expected, got, may_omit_lease)
         }
         (_, Response::Put(expected), Response::Put(got)) => put(top, expected, got),
         (_, Response::DeleteRange(expected), Response::DeleteRange(got)) => {
             delete_range(top, expected, got)
         }
         (Request::Txn(request), Response::Txn(expected), Response::Txn(got)) => {
-            txn(top, request, expected, got)
+            txn(top, request, expected, got, may_omit_lease)
         }
         (_, Response::LeaseGrant(_), Response::LeaseGrant(_))
         | (_, Response::LeaseRevoke(_), Response::LeaseRevoke(_)) => Ok(()),
@@ -48,24 +73,17 @@ fn range(
     request: &RangeRequest,
     expected: &RangeResponse,
     got: &RangeResponse,
+    may_omit_lease: bool,
 ) -> Verdict {
     header(place, expected.header, got.header)?;
     if expected.count == FORGOTTEN {
         return Ok(());
     }
     if expected.kvs != got.kvs {
-        kvs(place, request, expected, got)?;
+        kvs(place, request, expected, got, may_omit_lease && reads_index(request))?;
     }
     place.same("count", expected.count, got.count, || Scope::Request)?;
     place.same("more", expected.more, got.more, || Scope::Request)
-}
-
-/// Returns whether the response may omit leases. Since 3.7, etcd serves keys-only ranges from its index.
-///
-/// # Source
-/// etcd `server/storage/mvcc/kvstore_txn.go`, `FastKeysOnly`.
-fn may_omit_lease(request: &RangeRequest) -> bool {
-    request.keys_only && request.sort_target != SortTarget::Value
 }
 
 /// A lookup structure for the keys of a response.
@@ -112,12 +130,13 @@ fn kvs(
     request: &RangeRequest,
     expected: &RangeResponse,
     got: &RangeResponse,
+    may_omit_lease: bool,
 ) -> Verdict {
     let mut known = Keys::of(&expected.kvs);
     for (index, kv) in got.kvs.iter().enumerate() {
         if let Some(known) = known.find(&kv.key) {
             let place = Place { outer: Some(place), step: Step::Kv("kvs", index) };
-            if may_omit_lease(request) && kv.lease == 0 {
+            if may_omit_lease && kv.lease == 0 {
                 key_value(&place, &KeyValue { lease: 0, ..known.clone() }, kv)?;
             } else {
                 key_value(&place, known, kv)?;
@@ -201,6 +220,7 @@ fn txn(
     request: &TxnRequest,
     expected: &TxnResponse,
     got: &TxnResponse,
+    may_omit_lease: bool,
 ) -> Verdict {
     place.same("succeeded", expected.succeeded, got.succeeded, || Scope::Request)?;
     let (must, is) = (expected.responses.len(), got.responses.len());
@@ -211,14 +231,14 @@ fn txn(
         let inner = Place { outer: Some(place), step: Step::Response(index) };
         match (op, expected, got) {
             (RequestOp::Range(request), ResponseOp::Range(expected), ResponseOp::Range(got)) => {
-                range(&inner, request, expected, got)?;
+                range(&inner, request, expected, got, may_omit_lease)?;
             }
             (_, ResponseOp::Put(expected), ResponseOp::Put(got)) => put(&inner, expected, got)?,
             (_, ResponseOp::DeleteRange(expected), ResponseOp::DeleteRange(got)) => {
                 delete_range(&inner, expected, got)?;
             }
             (RequestOp::Txn(request), ResponseOp::Txn(expected), ResponseOp::Txn(got)) => {
-                txn(&inner, request, expected, got)?;
+                txn(&inner, request, expected, got, may_omit_lease)?;
             }
             _ => {
                 let must = "a response of the operation's type";

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use super::leases::Leases;
 use super::{KeyIndex, View};
 use crate::history::{Blob, KeyValue};
+use crate::releases::Releases;
 
 /// One version of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,6 +114,8 @@ pub struct Store {
     /// Total size of all stored values.
     value_bytes: u64,
     pub(super) leases: Leases,
+    /// The servers' releases, whose known deviations a comparison with a response allows.
+    pub(crate) releases: Releases,
     /// The number of requests, undos and discards so far. Paces the invariant checks in debug builds.
     steps: u64,
 }
@@ -132,6 +135,7 @@ impl Default for Store {
             forgotten: 0,
             value_bytes: 0,
             leases: Leases::default(),
+            releases: Releases::default(),
             steps: 0,
         }
     }

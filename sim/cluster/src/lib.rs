@@ -17,6 +17,7 @@ pub mod client;
 pub mod compat;
 pub mod context;
 pub mod error;
+mod excuse;
 pub mod generator;
 #[cfg(madsim)]
 pub mod members;

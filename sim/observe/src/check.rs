@@ -38,12 +38,13 @@ mod wal_seal;
 use std::any::type_name;
 use std::fmt::Debug;
 
+use mettle_excuses::Excuse;
 use mettle_platform::hook::{Fact, MemberStatus, RaftEvent, StorageEvent};
 use mettle_scenarios::checks::Cases;
 use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
-use crate::model::Model;
+use crate::model::{Impairment, Model};
 use crate::status::history::History;
 use crate::violation::{MaybeViolation, Violation};
 use crate::wal::{Durable, WalSource};
@@ -179,6 +180,11 @@ pub(crate) struct Context<'a> {
 pub(crate) type Work = Box<dyn FnOnce() -> MaybeViolation>;
 
 impl Context<'_> {
+    /// Returns whether an impairment of one of these `kinds` excuses that this event breaks `rule`.
+    pub(crate) fn excuses(&self, excuse: &Excuse, kinds: &[Impairment], rule: &str) -> bool {
+        self.model.excuses_rule(excuse, kinds, (self.member, self.now_ns..=self.now_ns), rule)
+    }
+
     /// Reports a violation, for a check that finds several in one event.
     pub(crate) fn report(&mut self, violation: MaybeViolation) {
         if let Some((rule, reason)) = violation {

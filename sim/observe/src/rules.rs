@@ -53,7 +53,7 @@ impl Rules {
         let durable = reader.map(|reader| Durable::new(members, reader)).unwrap_or_default();
         let takes_precautions = reader.is_some_and(|reader| reader().is_wary());
         let settings = Settings { takes_precautions, ..Settings::default() };
-        Rules { durable, settings, ..Rules::default() }
+        Rules { model: durable.model.clone(), durable, settings, ..Rules::default() }
     }
 
     /// Creates the checks for a run, including those that depend on the plan's settings.
@@ -68,6 +68,7 @@ impl Rules {
         let model = Model::of(spec);
         rules.durable.set_voters(&model.voters());
         rules.history.arbiter = spec.arbiter().map(Member::of);
+        rules.durable.model = model.clone();
         Rules { model, ..rules }
     }
 

@@ -8,7 +8,7 @@ use clap::{Parser, ValueEnum};
 use mettle_check::import::{About, Format};
 use mettle_check::log::{Fail, Initial, Model, Settings};
 use mettle_checker::history::Limits;
-use mettle_checker::{ClusterSettings, Options};
+use mettle_checker::{ClusterSettings, Options, Releases};
 
 use super::export::ExportFormat;
 
@@ -86,6 +86,9 @@ pub(crate) struct Args {
     /// Errors to accept as legitimate, because the recorded cluster has auth, a quota, or a corrupt member
     #[arg(long, value_delimiter = ',', value_name = "REFUSAL")]
     believe: Vec<Believe>,
+    /// The release of etcd that was recorded, such as 3.7.1. Its known deviations are excused, and counted
+    #[arg(long, value_name = "VERSION", value_parser = releases)]
+    pub(crate) server_release: Option<Releases>,
     /// Members were replaced during the recording, so the member id behind an address may change
     #[arg(long)]
     replaced: bool,
@@ -163,6 +166,10 @@ impl Args {
         let most = Limits::default();
         Limits { line_bytes: most.line_bytes.min(memory_bytes / 4), memory_bytes, ..most }
     }
+}
+
+fn releases(version: &str) -> Result<Releases, &'static str> {
+    Releases::all(version).ok_or("expected a version such as 3.7.1")
 }
 
 /// Returns the parser for `--format`, which accepts `auto` and each format's name.

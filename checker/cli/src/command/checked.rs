@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use mettle_check::import::{self, Recording};
 use mettle_checker::history::ReadError;
-use mettle_checker::{Examination, Skipped, Verdict, examine};
+use mettle_checker::{Examination, Skipped, Verdict};
 
 use super::args::Args;
 use super::progress::Progress;
@@ -47,10 +47,15 @@ impl Checked {
         let outcome = input.map(|(input, context)| {
             progress.show(&format!("checking {} records", input.len()));
             let report = match (&input, context) {
-                (Recording::Etcd { history, .. }, Some(context)) => {
+                (Recording::Etcd { history, .. }, Some(mut context)) => {
+                    context.releases = args.server_release.clone().unwrap_or(context.releases);
                     context.check(history, &args.options()).0
                 }
-                (Recording::Etcd { history, .. }, None) => examine(history, &args.options()),
+                (Recording::Etcd { history, .. }, None) => args
+                    .server_release
+                    .clone()
+                    .unwrap_or_default()
+                    .examine(history, &args.options()),
                 (Recording::Log(log), _) => {
                     Examination::new(log.check(&args.options()), log.not_checked.clone())
                 }

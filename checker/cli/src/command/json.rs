@@ -1,5 +1,7 @@
 //! `--json`: prints one line of JSON per history.
 
+use std::collections::BTreeMap;
+
 use mettle_check::import::Recording;
 use mettle_checker::build::Build;
 use mettle_checker::{Examination, Report, Skipped};
@@ -14,6 +16,9 @@ struct Line<'a> {
     report: &'a Report,
     /// What was checked only in part.
     not_checked: &'a Skipped,
+    /// How often each excuse was used.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    excuses: BTreeMap<&'static str, u64>,
     /// Entries of the file that were not checked.
     skipped: u64,
     /// The model of a Jepsen-style log.
@@ -52,6 +57,7 @@ pub(crate) fn line(judged: &Checked) -> String {
                 report,
                 skipped: recording.skipped(),
                 not_checked: skipped,
+                excuses: skipped.excuses().collect(),
                 model,
                 build,
             })

@@ -45,6 +45,8 @@ pub(crate) fn page(judged: &Checked) -> Vec<(Style, String)> {
     if !matches!(report.verdict, Verdict::Broken(_)) {
         parts
             .extend(skipped.lines().map(|line| (Style::new(), format!("  not checked: {line}\n"))));
+        let excuses = mettle_excuses::listed(skipped.excuses());
+        parts.extend(excuses.map(|line| (Style::new(), format!("  excused: {line}\n"))));
     }
     parts
 }

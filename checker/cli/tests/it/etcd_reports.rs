@@ -108,7 +108,7 @@ fn reports_below_one_directory_are_checked_in_turn() {
 }
 
 #[test]
-fn a_read_of_keys_only_may_omit_the_lease() {
+fn a_read_of_keys_only_may_omit_the_lease_in_etcd_3_7() {
     let history = |options: &str, lease: i64| {
         let line = |id: u64, op: &str, request: &str, response: &str| {
             format!(
@@ -140,7 +140,18 @@ fn a_read_of_keys_only_may_omit_the_lease() {
     for (options, lease, code) in
         [(keys_only, 0, 0), (keys_only, 7, 0), (keys_only, 8, 1), ("", 0, 1)]
     {
-        expect_of("keys-only", &history(options, lease), &[], code, "");
+        expect_of("keys-only", &history(options, lease), &["--server-release=3.7.1"], code, "");
+    }
+    let cases: [(&[&str], i32, &str); 6] = [
+        (&["--server-release=3.7"], 0, "excused: keys_only_lease ×1"),
+        (&["--server-release=3.7", "--json"], 0, r#""excuses":{"keys_only_lease":1}"#),
+        (&["--server-release=3.7", "--follow", "--until-end"], 0, "keys_only_lease ×1"),
+        (&["--server-release=3.6.14"], 1, "lease"),
+        (&["--server-release=new"], 4, "expected a version"),
+        (&[], 1, "lease"),
+    ];
+    for (flags, code, words) in cases {
+        expect_of("keys-only", &history(keys_only, 0), flags, code, words);
     }
 }
 

@@ -4,4 +4,38 @@ excuses! {
     /// The member's disk was full, or it had a NOSPACE alarm. It notices free space only at a later write.
     FULL_DISK: "full_disk", Own, FromThenOn, ["disk.full_only_if_full"],
     test "sim/observe/src/check/full_disk.rs" only_a_disk_that_was_full_has_space_again;
+
+    /// The member's disk has a fault, which may delay the flush of the entries that it applies meanwhile.
+    DELAYED_FLUSH: "delayed_flush", Own, During, ["wal.truncated"],
+    test "sim/observe/src/check/log_length.rs" an_untruncated_log_is_excused_only_by_a_fault_of_its_own_disk;
+
+    /// The member's disk loses or corrupts what it writes, until it is repaired.
+    UNRELIABLE_DISK: "unreliable_disk", Own, During, [
+        "raft.vote_durable", "raft.ack_durable", "raft.commit_durable", "raft.leader_completeness",
+        "raft.leader_writes", "raft.restart_monotonic", "state.applied_durable", "wal.recovery", "wal.sealed",
+    ],
+    test "sim/observe/src/check/promises.rs" an_unreliable_disk_excuses_only_its_own_member_until_its_repair;
+
+    /// A fault has damaged or replaced the member's files, until they are repaired. They no longer show what it knows.
+    DAMAGED_FILES: "damaged_files", Own, During, [
+        "raft.log_matching", "raft.vote_up_to_date", "raft.commit_own_term", "raft.config_durable",
+        "raft.restart_monotonic", "wal.incarnation_durable", "recovery.wal",
+    ],
+    test "sim/observe/src/check/promises.rs" damage_excuses_a_new_wal_but_no_early_vote;
+
+    /// The member is paused or throttled, or its clock drifts, so its timers are late.
+    LATE_TIMERS: "late_timers", Own, During, ["raft.isolated_leader", "raft.keep_for_follower", "raft.leader_writes"],
+    test "sim/observe/src/check/follower_retention.rs" only_the_leaders_own_pause_excuses_a_truncation;
+
+    /// The leader's disk is slow. It still makes progress, and need not step down.
+    SLOW_DISK: "slow_disk", Own, During, ["raft.leader_writes"],
+    test "sim/observe/src/check/leader_disk.rs" only_the_leaders_own_slow_disk_excuses_its_lag;
+
+    /// The member was stopped, displaced, added or removed. An arbiter may act on a report from before it joined.
+    REJOINED_MEMBER: "rejoined_member", Own, FromThenOn, ["arbiter.retains_log"],
+    test "sim/observe/src/check/arbiter_duties.rs" an_arbiter_keeps_what_a_voter_lacks;
+
+    /// Any fault. Old messages and connections may reach a peer much later.
+    PEER_ALARM: "peer_alarm", Any, FromThenOn, ["peer.no_false_alarm"],
+    test "sim/observe/src/check/false_alarms.rs" an_alarm_needs_an_earlier_fault;
 }

@@ -7,7 +7,7 @@
 macro_rules! excuses {
     ($(
         $(#[doc = $cause:literal])+
-        $constant:ident: $name:literal, $members:ident, $interval:ident $(($ms:literal))?, $errors:expr,
+        $constant:ident: $name:literal, $members:ident, $interval:ident, $errors:expr,
         $(releases $releases:expr,)?
         test $file:literal $test:ident;
     )+) => {
@@ -17,7 +17,7 @@ macro_rules! excuses {
                 name: $name,
                 cause: concat!($($cause),+).trim_ascii(),
                 members: $crate::scope::Members::$members,
-                interval: $crate::scope::Interval::$interval $(($ms))?,
+                interval: $crate::scope::Interval::$interval,
                 errors: &$errors,
                 releases: excuses!(@optional $($releases)?),
                 test: ($file, stringify!($test)),
@@ -30,17 +30,29 @@ macro_rules! excuses {
     (@optional $value:expr) => { Some($value) };
 }
 
+mod availability;
+mod cluster;
 mod epochs;
 mod exits;
+mod history;
 mod members;
+mod programs;
 
+pub use availability::*;
+pub use cluster::*;
 pub use epochs::*;
 pub use exits::*;
+pub use history::*;
 pub use members::*;
+pub use programs::*;
 
 /// The entries, under the headings of the page.
 pub const GROUPS: &[(&str, &[crate::scope::Excuse])] = &[
-    ("Checks during a simulation", members::GROUP),
+    ("Checks of a history", history::GROUP),
     ("Changes of history", epochs::GROUP),
+    ("Checks of availability", availability::GROUP),
+    ("Checks of the members' events and disks", members::GROUP),
+    ("Checks by clients and the operator", cluster::GROUP),
     ("Exits", exits::GROUP),
+    ("Calls in the `mettle` crate", programs::GROUP),
 ];

@@ -6,7 +6,7 @@ use crate::history::{Blob, PlainResponse, Record, Response};
 use crate::linearizability::indeterminate::reads;
 use crate::linearizability::unplaced::oldest_read;
 use crate::linearizability::watch_evidence::local_answer;
-use crate::model::{Mismatch, Scope, Span, differ};
+use crate::model::{Mismatch, Scope, Span};
 
 /// Number of key comparisons that cost as much time as one replay step.
 const KEYS_PER_STEP: u64 = 32;
@@ -90,7 +90,7 @@ impl Replay<'_, '_> {
         got: &Response,
     ) -> Result<(), Mismatch> {
         self.ops.recorded.fade(&mut expected);
-        differ(&record.request, &expected, got)
+        self.store.differ(record, &expected, got)
     }
 
     fn spans(&self, place: u32, mismatch: &Mismatch) -> Vec<Span> {
@@ -112,8 +112,11 @@ impl Replay<'_, '_> {
                 self.ops.recorded.fade_kv(&mut must);
                 if seen.keys_only {
                     must.value = Blob::default();
-                    // etcd 3.7 omits the lease in keys-only responses.
-                    must.lease = if kv.lease == 0 { 0 } else { must.lease };
+                    if kv.lease == 0
+                        && self.store.releases.may_omit_lease(self.ops.record(seen.place))
+                    {
+                        must.lease = 0;
+                    }
                 }
                 must.mod_revision == hole && must == *kv
             });

@@ -6,6 +6,7 @@ use mettle_checker::history::{RangeRequest, SortOrder, SortTarget};
 use tonic::{Code, Response, Status};
 
 use super::{Client, Converted, timed};
+use crate::excuse::overtaken_stream;
 
 impl Client {
     /// Returns whether to try `RangeStream`, which needs key order and no revision filters.
@@ -55,18 +56,15 @@ impl Client {
 
     /// Returns whether to repeat a failed stream with `Range`, so that the history does not record its error.
     fn falls_back(&self, request: &pb::RangeRequest, status: &Status) -> bool {
-        if !self.has_edge_cases {
-            // The server may lack `RangeStream`, as etcd does before 3.7.
-            return matches!(status.code(), Code::Unimplemented | Code::OutOfRange);
+        // The server may lack `RangeStream`, as etcd does before 3.7.
+        if !self.has_edge_cases && status.code() == Code::Unimplemented {
+            return true;
         }
-        // A compaction may overtake a stream of the current revision. No `Range` can fail like that.
-        let is_overtaken =
-            request.revision <= 0 && status.message().ends_with("has been compacted");
-        if let Some(model) = self.model.as_ref().filter(|_| is_overtaken) {
-            model.not_checked(
-                "a RangeStream of the current revision that ended as compacted".to_owned(),
-            );
-        }
-        is_overtaken
+        // A client of an external cluster has no model that would count the excuse.
+        overtaken_stream(
+            &self.model.clone().unwrap_or_default(),
+            request.revision,
+            status.message(),
+        )
     }
 }

@@ -12,7 +12,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use mettle_observe::model::{Machine, Model};
+use mettle_excuses::Excuse;
+use mettle_observe::model::{Impairment, Machine, Model};
 #[cfg(madsim)]
 use mettle_observe::observer::Observer;
 use mettle_observe::wait::RunEvent;
@@ -34,6 +35,7 @@ use tonic::Status;
 use crate::client::recorder::{Breach, Recorder};
 use crate::client::{self, Client, ClientEnv, Dialect, Transport};
 use crate::context::ledger::{FaultLedger, Span, target_name};
+use crate::excuse;
 use crate::generator::{WorkloadRecorder, Workloads};
 #[cfg(madsim)]
 use crate::members::Cluster;
@@ -210,9 +212,32 @@ impl RunContext {
     }
 
     /// Returns whether faults have left no quorum of undamaged disks, as only an unrestricted plan allows.
+    #[cfg(madsim)]
     pub(crate) fn lacks_intact_quorum(&self) -> bool {
-        let voters = self.model().listed_voters();
-        2 * voters.iter().filter(|it| self.budget.is_whole(**it)).count() <= voters.len()
+        excuse::lacks_intact_quorum(self.model(), &self.budget)
+    }
+
+    /// Returns whether the lack of an intact quorum excuses that the cluster fails a check.
+    pub(crate) fn excuses_outage(&self, check: &str) -> bool {
+        excuse::no_intact_quorum(self.model(), &self.budget, check)
+    }
+
+    /// Returns whether an impairment of one of these `kinds` after `since_ns` excuses that a member broke `rule`.
+    pub(crate) fn excuses(
+        &self,
+        excuse: &Excuse,
+        kinds: &[Impairment],
+        (member, since_ns): (Member, u64),
+        rule: &str,
+    ) -> bool {
+        self.model().excuses_rule(excuse, kinds, (member, since_ns..=self.now_ns()), rule)
+    }
+
+    /// Records the version in a member's `Status`, for the known deviations of etcd.
+    pub(crate) fn report_version(&self, member: Member, version: &str) {
+        if !self.capabilities().has_no_known_deviations {
+            excuse::Versions::report(self.model(), member, version, self.now_ns());
+        }
     }
 
     /// Exempts members from the availability checks from `from_ns` until now, because of the current directed test.

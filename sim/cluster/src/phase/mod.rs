@@ -127,7 +127,7 @@ pub(crate) async fn run(
 pub async fn converge(run: &RunContext, client: Client) -> Convergence {
     let progress = Progress { client: Some(client), ..Progress::new(run) };
     match progress.through(Stage::Converging).await.expect("the last phase has a result") {
-        Convergence::Missed { reason } if run.lacks_intact_quorum() => {
+        Convergence::Missed { reason } if run.excuses_outage("converge") => {
             Convergence::NotOwed { reason }
         }
         Convergence::Missed { reason } => {

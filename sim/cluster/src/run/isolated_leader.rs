@@ -4,6 +4,7 @@
 //! the partition still count as active. Members report when they gain and lose leadership, and the simulated network
 //! records whose bytes each member has read.
 
+use mettle_excuses::table::LATE_TIMERS;
 use mettle_observe::model::Impairment;
 use mettle_scenarios::checks;
 use mettle_world::host::Host;
@@ -24,8 +25,7 @@ pub(super) async fn watch(run: RunContext) {
         }
         let from_ns = now_ns.saturating_sub(long_ns);
         for (member, (term, since_ns)) in run.observer.in_office() {
-            let is_late = run.model().is_impaired(member, Impairment::LATE_TIMERS, from_ns);
-            if is_late || !run.environment.is_alive(member) || now_ns < since_ns + long_ns {
+            if !run.environment.is_alive(member) || now_ns < since_ns + long_ns {
                 continue;
             }
             if run.model().voters().len() > 1 {
@@ -33,7 +33,14 @@ pub(super) async fn watch(run: RunContext) {
             }
             let peers = run.environment.net.heard_since(Host::Member(member), from_ns);
             let needed = run.model().fewest_voters(from_ns) / 2;
-            if peers < needed {
+            if peers < needed
+                && !run.excuses(
+                    &LATE_TIMERS,
+                    Impairment::LATE_TIMERS,
+                    (member, from_ns),
+                    checks::ISOLATED_LEADER,
+                )
+            {
                 let long_ms = long_ns / 1_000_000;
                 let reason = format!(
                     "{member} is still the leader of term {term}, but received traffic from only {peers} peers in \

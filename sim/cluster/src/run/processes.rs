@@ -98,6 +98,7 @@ async fn poll_status(run: RunContext, member: Member, stalls: Stalls) {
             if let Some(stalls) = starting.take() {
                 stalls.has_started(run.now_ns());
             }
+            run.report_version(member, &status.version);
             run.observer.hear(run.now_ns(), member, &status);
         }
         run.sleep(POLL_INTERVAL).await;

@@ -16,6 +16,7 @@ pub(super) async fn poll(run: RunContext, member: Member) {
             && run.cluster.boot_number(member) == boot
         {
             run.observer.polled(member, &status);
+            run.report_version(member, &status.version);
             Identity::with(run.model(), |it| it.versions.insert(status.version));
         }
         run.sleep_ns(run.election_ns() / POLLS_PER_ELECTION).await;

@@ -52,8 +52,8 @@ capabilities! {
     has_exact_access_rules,
     /// `Proclaim` and `Resign` need only the key and the revision of a leader key. etcd also needs its lease.
     accepts_bare_leader_key,
-    /// A denied `Observe` stream ends with an error. etcd ends it with OK.
-    reports_denied_streams,
+    /// It has none of the known deviations of the release of etcd that its `Status` names.
+    has_no_known_deviations,
     /// It survives a torn sector. etcd assumes that a sector is written atomically, as devices promise.
     survives_torn_sectors,
     /// It syncs every directory that it changes.

@@ -7,6 +7,7 @@ use mettle_checker::history::{self, History, PlainOp, Record, Request, Response}
 use mettle_checker::service::{
     self, Availability, Exemption, Impact, LeaderChange, Run, Scope, ServiceSettings,
 };
+use mettle_excuses::{Excuse, table};
 use mettle_observe::model::{Impairment, Model, Role};
 use mettle_reports::timeline::{Stop, Timeline, Topic};
 use mettle_scenarios::time::MILLISECOND;
@@ -63,12 +64,22 @@ pub(super) fn service_of(
     let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
     exemptions.extend(ends);
     exemptions.extend(noticed_late(&exemptions, &history.records, model, &settings));
-    exemptions.extend(too_slow(spec).inspect(|it| {
+    let mut exemptions = counted(model, &table::HINDERED_MEMBER, exemptions);
+    let latency = spec.network.longest_latency();
+    let slow =
+        too_slow(spec.members, 2 * (latency.base_ns + latency.jitter_ns), spec.cluster.election_ms);
+    exemptions.extend(counted(model, &table::SLOW_NETWORK, slow).into_iter().inspect(|it| {
         model.not_checked(format!("availability, because of an {}", it.cause.what));
     }));
-    exemptions.extend(behind_arbiter(spec, target, outcome, &history.records));
+    let is_small = target.lowered_limit(spec, "bound-arbiter-log-bytes").is_some();
+    let behind = behind_arbiter(spec, is_small, outcome, &history.records);
+    exemptions.extend(counted(model, &table::BEHIND_ARBITER, behind));
     if spec.traffic.cache_clients + spec.traffic.calls.proxy_permille > 0 {
-        exemptions.extend(of_indirect_clients(&exemptions));
+        exemptions.extend(counted(
+            model,
+            &table::INDIRECT_CLIENT,
+            of_indirect_clients(&exemptions),
+        ));
         for (number, _) in (1..)
             .zip(model.epochs())
             .filter(|(_, it)| it.opened_ns.is_some() && it.caches_ns.is_none())
@@ -102,6 +113,18 @@ pub(super) fn service_of(
         settings,
     };
     check_each_epoch(&run, model)
+}
+
+/// Counts exemptions as uses of an excuse. The availability checks apply the members and the interval of each.
+fn counted(
+    model: &Model,
+    excuse: &Excuse,
+    exemptions: impl IntoIterator<Item = Exemption>,
+) -> Vec<Exemption> {
+    exemptions
+        .into_iter()
+        .filter(|_| model.excuses_now(excuse, [0_u64], 0_u64, "service."))
+        .collect()
 }
 
 fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
@@ -227,7 +250,7 @@ fn extend_until_drained(
 /// Exempts the time for which an arbiter leads, if a member may have missed more writes than an arbiter's log keeps.
 fn behind_arbiter(
     spec: &RunSpec,
-    target: &dyn Target,
+    is_log_small: bool,
     outcome: &Outcome,
     records: &[Record],
 ) -> Vec<Exemption> {
@@ -239,7 +262,7 @@ fn behind_arbiter(
     let leaders = &outcome.timeline.leaders;
     let led = leaders.iter().filter(|it| spec.arbiter() == Some(it.member));
     // `arbiter.retains_log` checks that it had to.
-    let has_overflowed = target.lowered_limit(spec, "bound-arbiter-log-bytes").is_some()
+    let has_overflowed = is_log_small
         && outcome.probes.contains_key("arbiter discards entries that a data member lacks");
     let stuck = led.filter(|led| {
         outcome.exemptions.iter().any(|it| {
@@ -258,12 +281,10 @@ fn behind_arbiter(
 ///
 /// # Source
 /// etcd's tuning guide: the election timeout should be at least ten round trips.
-fn too_slow(spec: &RunSpec) -> Option<Exemption> {
-    let latency = spec.network.longest_latency();
-    let round_trip_ns = 2 * (latency.base_ns + latency.jitter_ns);
-    let is_slow = 10 * round_trip_ns > spec.cluster.election_ms * MILLISECOND;
+fn too_slow(members: u32, round_trip_ns: u64, election_ms: u64) -> Option<Exemption> {
+    let is_slow = 10 * round_trip_ns > election_ms * MILLISECOND;
     let what = "election timeout below ten round trips";
-    is_slow.then(|| of_all(spec.members.into(), 0..u64::MAX, what, Impact::Slowdown))
+    is_slow.then(|| of_all(members.into(), 0..u64::MAX, what, Impact::Slowdown))
 }
 
 /// Returns whether the members that exited and never recovered leave less than a quorum. In that case no member can be
@@ -402,5 +423,44 @@ mod tests {
             19_250,
             "the fault starts after the repair was due"
         );
+    }
+
+    #[test]
+    fn an_exemption_covers_only_its_member_and_its_time() {
+        let (model, member) = (Model::default(), Member::new(2));
+        model.impair(member, Impairment::Stopped, 10);
+        model.restore(member, Impairment::Stopped, 20);
+        model.impair(member, Impairment::Targeted, 30);
+        let all = counted(&model, &table::HINDERED_MEMBER, of_operator(&model));
+        assert_eq!(all, [of_member(member, 10..20, "stop", Impact::Outage)]);
+        assert_eq!(model.excuses().of(&table::HINDERED_MEMBER), 1);
+    }
+
+    #[test]
+    fn a_proxy_must_leave_a_dead_member() {
+        let exempts = |what| {
+            of_indirect_clients(&[of_member(Member::new(2), 10..20, what, Impact::Outage)]).len()
+        };
+        assert_eq!(["slow_disk", "kill", "partition"].map(exempts), [1, 0, 0]);
+    }
+
+    #[test]
+    fn only_an_arbiter_that_has_overflowed_may_block_its_term() {
+        let spec = RunSpec::from(&crate::target::test_plan("members = 3\narbiter = 1"));
+        let mut outcome = Outcome::default();
+        outcome.exemptions.push(of_member(Member::new(2), 1..5, "kill", Impact::Outage));
+        let leads =
+            |(at_ns, member)| mettle_reports::timeline::Leadership { at_ns, term: at_ns, member };
+        outcome.timeline.leaders = [(10, spec.arbiter().unwrap()), (20, 1)].map(leads).into();
+        assert_eq!(behind_arbiter(&spec, true, &outcome, &[]), []);
+        outcome.probes.insert("arbiter discards entries that a data member lacks".to_owned(), 1);
+        let [exemption] = &behind_arbiter(&spec, true, &outcome, &[])[..] else { panic!() };
+        assert_eq!(exemption.interval, 10..20);
+    }
+
+    #[test]
+    fn ten_round_trips_are_enough_for_an_election() {
+        let exempts = |election_ms| too_slow(3, 10 * MILLISECOND, election_ms).is_some();
+        assert!(exempts(99) && !exempts(100), "only the first is a slow_network");
     }
 }

@@ -97,6 +97,7 @@ fn note_departures(Finished { spec, outcome, ledger, .. }: Finished<'_>) {
 
 /// Makes the verdict count what the checks of the history left out.
 pub(super) fn note_skipped(run: Finished<'_>, skipped: &mettle_checker::Skipped) {
+    run.ledger.model().add_excuses(&skipped.excuses().collect());
     let lines: Vec<String> = skipped.lines().collect();
     if !lines.is_empty() {
         run.ledger.model().not_checked(format!("{HISTORY_SKIPS}{}", lines.join("; ")));

@@ -19,6 +19,7 @@ use mettle_spec::RunSpec;
 
 use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
+use crate::excuse::Versions;
 use crate::outcome::Outcome;
 use crate::target::Target;
 use crate::transcript::{Transcript, first_member};
@@ -58,6 +59,7 @@ pub(crate) fn context(
         model.is_any_impaired(&[Impairment::ChangingMembership, Impairment::Displaced], 0);
     context.quota_from_ns = first_ns(Impairment::NoSpace);
     context.corrupt_from_ns = first_ns(Impairment::CorruptAlarm);
+    context.releases = Versions::with(model, |it| it.by_member.clone());
     context.epochs = model.epochs();
     context.marker_prefix = model.marker_prefix().map(Into::into);
     context.resets.clone_from(&outcome.resets);

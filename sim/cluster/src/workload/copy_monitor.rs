@@ -1,5 +1,6 @@
 //! Checks that a leader reports when it has the only reachable copy of the keys, as it can beside an arbiter.
 
+use mettle_excuses::table::IMPAIRED_LEADER;
 use mettle_observe::model::{Impairment, Role};
 use mettle_scenarios::checks;
 use mettle_world::host::ClientNumber;
@@ -38,10 +39,16 @@ async fn monitor(run: RunContext) {
             && client.now_ns() >= since_ns + TIMEOUTS * election_ns
             && let Ok(status) = client.status(leader, election_ns).await
             && sample() == known
-            && !model.is_impaired(leader, &[Impairment::Targeted], since_ns)
         {
             run.count_case(checks::SINGLE_COPY);
-            if !status.errors.iter().any(|it| it.contains("one current copy")) {
+            if !status.errors.iter().any(|it| it.contains("one current copy"))
+                && !run.excuses(
+                    &IMPAIRED_LEADER,
+                    &[Impairment::Targeted],
+                    (leader, since_ns),
+                    checks::SINGLE_COPY,
+                )
+            {
                 let reason = format!(
                     "{leader} has been the only running data voter for {TIMEOUTS} election timeouts, but its Status does not say so"
                 );

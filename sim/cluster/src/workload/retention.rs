@@ -10,6 +10,7 @@ use mettle_api::etcdserverpb::AlarmType;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_checker::history::{CompactRequest, Record, Request, Response};
 use mettle_checker::service::Call;
+use mettle_excuses::table::EARLY_COMPACTION;
 use mettle_observe::model::Impairment;
 use mettle_scenarios::checks;
 use mettle_scenarios::time::SECOND;
@@ -69,16 +70,19 @@ async fn watch(run: RunContext) {
         }
         let Some(kept) = kept_from(&samples, kept_ns, client.now_ns()) else { continue };
         run.recorder.forgets_before(kept);
-        // A member with a fast clock compacts early.
-        let is_checked = !run
-            .model()
-            .is_any_impaired(&[Impairment::ClockDrift], sent_ns.saturating_sub(2 * kept_ns));
-        if is_checked && hashed.is_ok() {
+        if hashed.is_ok() {
             run.count_case(checks::RETENTION_KEPT);
         }
         let now = hashed.map_or(0, |answer| answer.compact_revision);
         // The recorder's limit covers `kept` and every `Compact` request.
-        if is_checked && now > compacted.max(run.recorder.compacted()) {
+        if now > compacted.max(run.recorder.compacted())
+            && !run.excuses(
+                &EARLY_COMPACTION,
+                &[Impairment::ClockDrift],
+                (member, sent_ns.saturating_sub(2 * kept_ns)),
+                checks::RETENTION_KEPT,
+            )
+        {
             let reason = format!(
                 "{member} has compacted up to revision {now}, but revision {kept} was current less than {} s ago, \
                  and the retention is {} s",

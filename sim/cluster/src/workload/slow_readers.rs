@@ -4,6 +4,7 @@
 
 use mettle_api::etcdserverpb as pb;
 use mettle_checker::history::{RangeRequest, Request, Response};
+use mettle_excuses::table::REPLACED_DATA;
 use mettle_observe::model::Impairment;
 use mettle_scenarios::settings::wide;
 use mettle_scenarios::{checks, time::MILLISECOND};
@@ -46,21 +47,21 @@ async fn read(run: RunContext) {
             }
             _ => ("keep-alive stream", keep_alives(&client, reading, &mut stream).await),
         };
+        let (Some(result), member) = (compared, reading.member) else { continue };
+        run.count_case(checks::SLOW_READER);
         // The two reads may have come from different data.
-        let member = reading.member;
-        let is_replaced = run.model().is_impaired(member, &[Impairment::Displaced], began_ns);
-        if is_replaced && compared.is_some() {
-            run.model().not_checked(format!(
-                "a slowly read {what} from {member}, whose data was being replaced"
-            ));
-        } else if let Some(result) = compared {
-            run.count_case(checks::SLOW_READER);
-            if let Err(why) = result {
-                run.violate(
-                    checks::SLOW_READER,
-                    format!("a slowly read {what} from {member} is wrong: {why}"),
-                );
-            }
+        if let Err(why) = result
+            && !run.excuses(
+                &REPLACED_DATA,
+                &[Impairment::Displaced],
+                (member, began_ns),
+                checks::SLOW_READER,
+            )
+        {
+            run.violate(
+                checks::SLOW_READER,
+                format!("a slowly read {what} from {member} is wrong: {why}"),
+            );
         }
     }
 }

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 
 use mettle_checker::display::duration;
-use mettle_plans::impairment::Impairment::{self, Recovering, Targeted, Unsettled};
+use mettle_excuses::{Failure, table};
+use mettle_plans::impairment::Impairment::{self, Recovering, Targeted, Unsettled, Wiped};
 use mettle_world::member::Member;
 
 use super::lanes::{Purpose, Step, client_host};
@@ -79,11 +80,14 @@ impl Run {
 
     /// Returns whether the system has had the time to start and to recover before `at_ns`, and no fault since.
     pub(super) fn is_steady(&self, state: &State, at_ns: u64) -> bool {
-        // One node may serve before the others are ready.
-        let start_ns = if self.plan.members > 1 { self.system.rules.recovery_ns } else { 0 };
         self.system.is_engine()
-            || state.service.first_success_ns.is_some_and(|first_ns| first_ns + start_ns <= at_ns)
-                && !state.impairments.is_any_impaired(DISTURBED, at_ns)
+            || self.ready_ns(state) <= at_ns && !state.impairments.is_any_impaired(DISTURBED, at_ns)
+    }
+
+    /// Returns when a cluster's start is over (ns). One node may serve before the others are ready.
+    fn ready_ns(&self, state: &State) -> u64 {
+        let start_ns = if self.plan.members > 1 { self.system.rules.recovery_ns } else { 0 };
+        state.service.first_success_ns.map_or(u64::MAX, |first_ns| first_ns + start_ns)
     }
 
     pub(super) fn call_failed(&self, state: &mut State, attempt: Attempt<'_>, failed: Failed<'_>) {
@@ -92,25 +96,47 @@ impl Run {
         // `converge` checks the final operations, which are repeated until they succeed.
         let is_repeated =
             attempt.step.purpose == Purpose::Final && !(is_error && self.system.is_engine());
-        if is_repeated || self.any_explains_errors(state) {
+        let check = if failed == Failed::Timeout { NO_HANG } else { NO_ERROR };
+        let failure = &Failure::new(0_u64, attempt.began_ns..=self.world.now_ns(), check);
+        let is_of_disk = !is_repeated && self.disks_excuse(state, failure);
+        if is_repeated || is_of_disk && (self.plan.members == 1 || self.may_stop(state)) {
             state.service.refusals = [None; 2];
-        } else if !is_error || !self.is_steady(state, attempt.began_ns) {
+        } else if is_of_disk || !is_error || self.recovery_excuses(state, failure) {
             self.count_refusal(state, attempt, failed);
-        } else if self.system.is_engine() || !self.excuse(state, attempt.lane, failed) {
+        } else if self.system.is_engine() || !self.search_excuses(state, attempt.lane, failure) {
             self.report_error(state, attempt, failed);
         }
     }
 
+    /// A client does not say which node failed its call, so the disk of any may be the cause.
+    fn disks_excuse(&self, state: &mut State, failure: &Failure<'_>) -> bool {
+        let mut faulty: Vec<_> = Member::all(self.plan.members).collect();
+        faulty.retain(|member| self.explains_errors(state, *member));
+        let wiped = state.impairments.periods(Wiped).into_iter().filter(|_| self.plan.members > 1);
+        state.excuses.excuse(
+            &table::NODE_DISK,
+            faulty.into_iter().map(|it| (it, 0..u64::MAX)),
+            failure,
+        ) || state.excuses.excuse(&table::WIPED_NODE, wiped, failure)
+    }
+
+    fn recovery_excuses(&self, state: &mut State, failure: &Failure<'_>) -> bool {
+        let mut causes = vec![(Member::first(), 0..self.ready_ns(state))];
+        causes.extend(DISTURBED.iter().flat_map(|kind| state.impairments.periods(*kind)));
+        !self.system.is_engine()
+            && state.excuses.excuse(&table::RECOVERING_CLUSTER, causes, failure)
+    }
+
     /// A client may try each follower before the leader. After a fault, each node may also have a stale connection.
-    fn excuse(&self, state: &mut State, lane: u16, failed: Failed<'_>) -> bool {
-        let most = match state.impairments.is_any_impaired(DISTURBED, 0) {
-            true => 2 * self.plan.members - 1,
-            false if failed == Failed::Timeout => 0,
-            false => self.plan.members - 1,
+    fn search_excuses(&self, state: &mut State, lane: u16, failure: &Failure<'_>) -> bool {
+        let (excuse, most) = if state.impairments.is_any_impaired(DISTURBED, 0) {
+            (&table::STALE_CONNECTION, 2 * self.plan.members - 1)
+        } else {
+            (&table::LEADER_SEARCH, self.plan.members - 1)
         };
         let excused = state.service.excused.entry(lane).or_default();
         *excused += 1;
-        *excused <= most
+        *excused <= most && state.excuses.excuse(excuse, [(0_u64, 0..u64::MAX)], failure)
     }
 
     fn report_error(&self, state: &mut State, attempt: Attempt<'_>, failed: Failed<'_>) {
@@ -170,7 +196,9 @@ impl Run {
         let state = &mut *self.state();
         state.service.errors += 1;
         state.node(member).has_failed_open = true;
-        if !self.explains_errors(state, member) {
+        let cause = self.explains_errors(state, member).then_some((member, 0..u64::MAX));
+        let failure = Failure::at(member, self.world.now_ns(), NO_ERROR);
+        if !state.excuses.excuse(&table::NODE_DISK, cause, &failure) {
             let reason = format!(
                 "`open` failed: {}; {}; `.allow_errors()` allows this",
                 quote(error),

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use mettle_checker::display::{duration, time};
+use mettle_excuses::Failure;
+use mettle_excuses::table::DELAYED_CALL;
 use mettle_plans::impairment::Impairment::{
     Buggified, ClockDrift, FaultyDisk, IoError, NoSpace, SlowDisk, Stalled,
 };
@@ -116,9 +118,14 @@ impl Run {
         );
         let unimpaired_ns = state.impairments.unimpaired_ns(member, &delays, call.began_ns..now_ns);
         // The time in the queue is capped, so that the run ends.
-        limit_ns
-            < unimpaired_ns
-                .saturating_sub(call.queued_ns.min(self.plan.duration_ns + self.plan.converge_ns))
+        let queued_ns = call.queued_ns.min(self.plan.duration_ns + self.plan.converge_ns);
+        let is_late = |taken_ns: u64| limit_ns < taken_ns.saturating_sub(queued_ns);
+        let mut excuses = || {
+            let causes = delays.iter().flat_map(|kind| state.impairments.periods(*kind));
+            let failure = Failure::new(member, call.began_ns..=now_ns, NO_HANG);
+            state.excuses.excuse(&DELAYED_CALL, causes, &failure)
+        };
+        is_late(unimpaired_ns) || is_late(now_ns.saturating_sub(call.began_ns)) && !excuses()
     }
 
     fn report_hang(&self, state: &mut State, lane: u16, call: &Call) {

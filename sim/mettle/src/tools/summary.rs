@@ -197,6 +197,9 @@ impl fmt::Display for Summary {
         if !idle.is_empty() {
             write!(f, "; never fired: {}", idle.join(", "))?;
         }
+        if let Some(excuses) = mettle_excuses::listed(&self.excuses) {
+            write!(f, "; excused: {excuses}")?;
+        }
         if !self.ignored_keys.is_empty() {
             write!(f, "; ignored scenario keys: {}", self.ignored_keys.join(", "))?;
         }
@@ -206,9 +209,6 @@ impl fmt::Display for Summary {
             if let more @ 1.. = self.unreached.len() - shown {
                 write!(f, " and {more} more")?;
             }
-        }
-        if let Some(excuses) = mettle_excuses::listed(&self.excuses) {
-            write!(f, "; excused: {excuses}")?;
         }
         self.notes.iter().try_for_each(|((is_unchecked, note), runs)| {
             if *is_unchecked {

@@ -102,6 +102,7 @@ fn an_election_may_take_seconds() {
     let sim = cluster(Quirk::ElectsSlowly, KILL);
     let summary = sim.clone().try_run().unwrap();
     assert!(summary.errors > 3 && summary.refused > 3 && summary.waived == 0, "{summary}");
+    assert!(summary.to_string().contains("recovering_cluster ×"), "{summary}");
     fails(sim.recover_within(Duration::from_millis(100)), "no_error", &["succeeds"]);
 }
 
@@ -112,6 +113,9 @@ fn a_client_may_search_for_the_leader() {
         .try_run()
         .unwrap();
     assert!(summary.errors > 0 && summary.waived == 0, "{summary}");
+    assert!(summary.to_string().contains("leader_search ×"), "{summary}");
+    let has_found_it = cluster(Quirk::FailsReads, "").recover_within(Duration::from_millis(1));
+    fails(has_found_it, "no_error", &["internal error"]);
 }
 
 #[test]
@@ -127,6 +131,20 @@ fn a_steady_cluster_must_not_refuse_everything() {
 #[test]
 fn a_steady_cluster_must_reply() {
     fails(cluster(Quirk::Stalls, ""), "no_hang", &["timed out after 2 s"]);
+    let after_a_fault = cluster(Quirk::Stalls, &KILL.replace("m1", "m3"));
+    let summary = after_a_fault.recover_within(Duration::from_secs(1)).try_run().unwrap();
+    assert!(summary.to_string().contains("stale_connection ×"), "{summary}");
+}
+
+#[test]
+fn a_wiped_node_excuses_errors_but_no_outage() {
+    let wiped = |quirk| {
+        cluster(quirk, "{ kind = 'wipe', target = 'm3', at = '100ms' }")
+            .recover_within(Duration::from_secs(1))
+    };
+    let summary = wiped(Quirk::FailsReads).try_run().unwrap();
+    assert!(summary.to_string().contains("wiped_node ×"), "{summary}");
+    fails(wiped(Quirk::Refuses), "no_error", &["did not happen"]);
 }
 
 #[test]

@@ -109,6 +109,7 @@ const KILL: &str = "{ kind = 'kill', at = '2s', for = '1s' }";
 #[test]
 fn an_error_needs_an_explanation_in_its_own_process() {
     fails(slots::<FAILS_A_CALL>(""), "no_error", &["out of handles", "no fault", "allow_errors"]);
+    // The excuse node_disk ends with the process that had the error.
     for earlier in ["kill", "power_loss", "write_error"] {
         let fault = format!("{{ kind = '{earlier}', at = '100ms', for = '5s' }}");
         fails(slots::<FAILS_A_CALL>(&fault), "no_error", &["out of handles", "no I/O error"]);
@@ -128,6 +129,12 @@ fn an_exit_needs_its_own_option() {
 #[test]
 fn a_call_is_overdue() {
     fails(slots::<STALLS>(""), "no_hang", &["a call hangs", "allow_hangs"]);
+    // The excuse delayed_call covers only the length of the pause.
+    fails(
+        slots::<STALLS>("{ kind = 'pause', at = '100ms', for = '1s' }"),
+        "no_hang",
+        &["a call hangs"],
+    );
     assert!(slots::<STALLS>("").allow_hangs().try_run().unwrap().waived > 0);
 }
 
@@ -174,6 +181,7 @@ fn faults_explain_delays_and_errors() {
     }
     let summary = run("{ kind = 'write_error', at = '1s' }");
     assert_eq!([summary.errors, summary.restarts, summary.waived], [1, 1, 0], "{summary}");
+    assert!(summary.to_string().contains("node_disk ×1"), "{summary}");
     let summary = run("{ kind = 'bit_rot', at = '9999ms' }");
     assert!(summary.waived == 1 && summary.to_string().contains("`converge`"), "{summary}");
 }

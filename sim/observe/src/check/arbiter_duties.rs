@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use mettle_excuses::table;
 use mettle_platform::hook::{Fact, MessageKind, RaftEvent};
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
@@ -50,7 +51,16 @@ impl Check for ArbiterDuties {
                 // The arbiter may act on a report from before such a member joined.
                 let joined =
                     [Impairment::ChangingMembership, Impairment::Displaced, Impairment::Stopped];
-                let is_owed = |it: &Member| *it != member && !model.is_impaired(*it, &joined, 0);
+                let is_owed = |it: &Member| {
+                    let now = (*it, at.now_ns..=at.now_ns);
+                    *it != member
+                        && !model.excuses_rule(
+                            &table::REJOINED_MEMBER,
+                            &joined,
+                            now,
+                            checks::ARBITER_RETAINS,
+                        )
+                };
                 let lacking =
                     model.voters().into_iter().find(|it| lacks(it, number) && is_owed(it));
                 (number, lacking.map(|it| it.to_string()))
@@ -82,6 +92,12 @@ mod tests {
         run.rules.check(0, M2, Event::Fact(Fact::Acknowledged { term: 1, index: 7 }), &run.disks);
         let truncates = |number| [Fact::Other { what: "arbiter truncates", number }];
         assert!(run.facts(&truncates(7)).is_empty());
+        run.rules.model.impair(M1, Impairment::Stopped, 0);
         assert_eq!(run.facts(&truncates(8)), [checks::ARBITER_RETAINS]);
+        let mut run = Fixture::of::<ArbiterDuties>();
+        run.rules.model.set_voters(0, vec![M1, M2]);
+        run.rules.model.impair(M2, Impairment::Stopped, 0);
+        assert!(run.facts(&truncates(8)).is_empty());
+        assert_eq!(run.rules.model.excuses().of(&table::REJOINED_MEMBER), 1);
     }
 }

@@ -56,10 +56,10 @@ impl Check for DiskPrecautions {
                     let wrong = "started from state file contents that were only in the page cache";
                     return Some((checks::STATE_DURABLE, format!("{member} {wrong}")));
                 }
-                let is_intact = !at.durable.is_damaged(member);
-                at.cases.add(checks::START_DURABLE, is_intact);
+                at.cases.add(checks::START_DURABLE, !at.durable.is_damaged(member));
                 report_if(
-                    is_intact && end(member, media) == Some(read),
+                    end(member, media) == Some(read)
+                        && !at.durable.excuses_damage(member, checks::START_DURABLE),
                     checks::START_DURABLE,
                     || {
                         format!(

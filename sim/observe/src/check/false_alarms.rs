@@ -2,6 +2,7 @@
 //!
 //! Members recover from such problems, for example by reopening the stream, so clients rarely notice a false alarm.
 
+use mettle_excuses::table;
 use mettle_scenarios::checks;
 use mettle_scenarios::probes;
 
@@ -18,9 +19,9 @@ pub(super) const ALARMS: [&str; 5] = [
     "peer asks to be taken in anew",
 ];
 
-/// The time before the first fault.
 #[derive(Debug, Default)]
 struct FaultFreePeriod {
+    /// Whether the check has reported an alarm, or does not apply.
     is_over: bool,
 }
 
@@ -35,14 +36,35 @@ impl Check for FaultFreePeriod {
             at.model.not_checked(why.to_owned());
             self.is_over = true;
         }
-        self.is_over = self.is_over || at.model.is_any_impaired(&[Impairment::Targeted], 0);
+        let faults = &[Impairment::Targeted];
         // Each probe before the first fault exercises this check.
-        at.cases.add(checks::NO_FALSE_ALARM, !self.is_over);
-        report_if(!self.is_over && ALARMS.contains(&probe), checks::NO_FALSE_ALARM, || {
+        at.cases.add(checks::NO_FALSE_ALARM, !self.is_over && !at.model.is_any_impaired(faults, 0));
+        let is_false = !self.is_over
+            && ALARMS.contains(&probe)
+            && !at.excuses(&table::PEER_ALARM, faults, checks::NO_FALSE_ALARM);
+        report_if(is_false, checks::NO_FALSE_ALARM, || {
             self.is_over = true;
             let member = at.member;
             let probe = probes::name(probe);
             format!("{member} reached the probe \"{probe}\" before any fault was injected")
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{Fixture, M2};
+
+    #[test]
+    fn an_alarm_needs_an_earlier_fault() {
+        let outcome = |fault_ns| {
+            let mut run = Fixture { now_ns: 10, ..Fixture::of::<FaultFreePeriod>() };
+            run.rules.settings.election_ns = 1;
+            run.rules.model.impair(M2, Impairment::Targeted, fault_ns);
+            let found = run.check([Event::Probe(ALARMS[0])]);
+            (found.len(), run.rules.model.excuses().of(&table::PEER_ALARM))
+        };
+        assert_eq!([outcome(10), outcome(11)], [(0, 1), (1, 0)]);
     }
 }

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use mettle_excuses::table;
 use mettle_platform::hook::{MessageKind, MessageSummary, RaftEvent, RaftState};
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
@@ -50,7 +51,15 @@ impl Check for FollowerRetention {
         if own.leader != own.id || at.settings.election_ns == 0 {
             return None;
         }
-        if model.is_impaired(member, Impairment::LATE_TIMERS, now_ns.saturating_sub(SETTLE_NS)) {
+        let (late, since_ns) = (Impairment::LATE_TIMERS, now_ns.saturating_sub(SETTLE_NS));
+        let excuses = || {
+            let time = (member, since_ns..=now_ns);
+            model.excuses_rule(&table::LATE_TIMERS, late, time, checks::FOLLOWER_ENTRIES_KEPT)
+        };
+        // Forgetting what the leader knew is one use.
+        if model.is_impaired(member, late, since_ns)
+            && (!self.leaders.contains_key(&member) || excuses())
+        {
             self.leaders.remove(&member);
             return None;
         }
@@ -104,7 +113,7 @@ impl Leader {
 mod tests {
     use super::MessageKind::{Accepted, Rejected};
     use super::*;
-    use crate::fixture::{FOLLOWS, Fixture, message};
+    use crate::fixture::{FOLLOWS, Fixture, M1, M2, message};
 
     const LEADS: RaftState<'static> = RaftState { leader: 1, last: 30, ..FOLLOWS };
 
@@ -128,5 +137,20 @@ mod tests {
         assert!(is_found(&[Rejected(0), lags[0]], 0, cut));
         let late = [Accepted(19), Rejected(19), lags[0]];
         assert!(!is_found(&late, 0, cut), "a stale response does not lower the match index");
+    }
+
+    #[test]
+    fn only_the_leaders_own_pause_excuses_a_truncation() {
+        let outcome = |member, impairment| {
+            let mut run = Fixture::of::<FollowerRetention>();
+            run.rules.settings.election_ns = 1;
+            run.raft(&[RaftEvent::Hears(LEADS, message(2, 5, Accepted(10)))]);
+            run.rules.model.impair(member, impairment, 0);
+            let found = run.raft(&[RaftEvent::Tick(RaftState { first: 20, ..LEADS })]);
+            (found.len(), run.rules.model.excuses().of(&table::LATE_TIMERS))
+        };
+        assert_eq!(outcome(M1, Impairment::Stalled), (0, 1));
+        assert_eq!(outcome(M2, Impairment::Stalled), (1, 0));
+        assert_eq!(outcome(M1, Impairment::SlowDisk), (1, 0));
     }
 }

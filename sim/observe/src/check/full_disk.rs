@@ -18,12 +18,7 @@ impl Check for FullDisk {
             return None;
         };
         at.cases.add(checks::FULL_DISK, true);
-        let was_full = at.model.excuses_rule(
-            &table::FULL_DISK,
-            &[Impairment::NoSpace],
-            (at.member, at.now_ns..=at.now_ns),
-            checks::FULL_DISK,
-        );
+        let was_full = at.excuses(&table::FULL_DISK, &[Impairment::NoSpace], checks::FULL_DISK);
         report_if(!was_full, checks::FULL_DISK, || {
             format!("{} took its disk for full, although it never was", at.member)
         })

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use mettle_excuses::{Excuse, table};
 use mettle_platform::hook::Fact;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
@@ -49,20 +50,29 @@ impl LeaderDiskLag {
     }
 }
 
+/// A leader that is only slow still makes progress, and need not step down.
+fn is_slow(at: &Context<'_>, leader: Member, since_ns: u64) -> bool {
+    let excuses = |excuse: &Excuse, kinds: &[Impairment]| {
+        at.model.excuses_rule(excuse, kinds, (leader, since_ns..=at.now_ns), checks::LEADER_WRITES)
+    };
+    excuses(&table::LATE_TIMERS, Impairment::LATE_TIMERS)
+        || excuses(&table::SLOW_DISK, &[Impairment::SlowDisk])
+}
+
 register!(LeaderDiskLag, Epoch, rank = 230);
 
 impl Check for LeaderDiskLag {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        const SLOW: &[Impairment] =
-            &[Impairment::Stalled, Impairment::ClockDrift, Impairment::SlowDisk];
         let (Event::Fact(fact), leader) = (event, at.leader?) else { return None };
         self.limit_ns = TIMEOUTS * at.settings.election_ns;
         match fact {
             Fact::BecameLeader { .. } if at.member == leader => self.leads(at.now_ns, leader),
-            Fact::Committed { index, .. } if self.limit_ns > 0 && at.durable.trusts(leader) => {
-                // A leader that is only slow still makes progress, and need not step down.
+            Fact::Committed { index, .. }
+                if self.limit_ns > 0
+                    && !at.durable.excuses_unreliable(leader, checks::LEADER_WRITES) =>
+            {
                 let since_ns = self.leader.map(|(_, since_ns)| since_ns);
-                if since_ns.is_some_and(|ns| !at.model.is_impaired(leader, SLOW, ns)) {
+                if since_ns.is_some_and(|ns| !is_slow(at, leader, ns)) {
                     let log = at.durable.log_of(at.media, leader)?;
                     at.cases.add(checks::LEADER_WRITES, true);
                     return self.committed(at.now_ns, index, log.last.max(log.start));
@@ -78,7 +88,7 @@ impl Check for LeaderDiskLag {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::rule;
+    use crate::fixture::{Fixture, M1, M2, rule};
 
     #[test]
     fn a_leader_that_writes_nothing_for_long_is_found() {
@@ -94,5 +104,21 @@ mod tests {
         let mut next = office();
         next.leads(1050, Member::new(1));
         assert_eq!(rule(next.committed(1111, 8, 6)), None, "the leader changed");
+    }
+
+    #[test]
+    fn only_the_leaders_own_slow_disk_excuses_its_lag() {
+        let outcome = |member, impairment| {
+            let mut run = Fixture::of::<LeaderDiskLag>();
+            run.rules.settings.election_ns = 10;
+            run.rules.model.impair(member, impairment, 0);
+            let commit = |index| Fact::Committed { index, term: 1, crc: 0 };
+            run.facts(&[Fact::BecameLeader { term: 1 }, commit(1)]);
+            run.now_ns = 100;
+            (run.facts(&[commit(2)]).len(), run.rules.model.excuses().of(&table::SLOW_DISK))
+        };
+        assert_eq!(outcome(M1, Impairment::SlowDisk), (0, 2));
+        assert_eq!(outcome(M2, Impairment::SlowDisk), (1, 0));
+        assert_eq!(outcome(M1, Impairment::FaultyDisk), (1, 0));
     }
 }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use mettle_excuses::table;
 use mettle_platform::hook::Fact;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
@@ -15,8 +16,10 @@ use crate::violation::{MaybeViolation, report_if};
 /// Limits the entries in each log at the end of a run.
 #[derive(Debug, Default)]
 struct LogLength {
-    /// The last entry that each member applied while a disk fault could delay its flush, or a peer needed it.
-    excused: BTreeMap<Member, u64>,
+    /// The last entry that each member applied while a peer needed it.
+    needed: BTreeMap<Member, u64>,
+    /// The last entry that each member applied while its disk had a fault, and when it did so (ns).
+    delayed: BTreeMap<Member, (u64, u64)>,
 }
 
 /// An arbiter cannot send a snapshot, so it keeps the entries that a listed data member lacks.
@@ -35,10 +38,13 @@ register!(LogLength, Epoch, rank = 300);
 impl Check for LogLength {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         let Context { member, model, now_ns, .. } = *at;
-        if let Event::Fact(Fact::Applied { index, .. }) = event
-            && (model.is_impaired(member, &[Impairment::FaultyDisk], now_ns) || keeps_for_peer(at))
-        {
-            self.excused.insert(member, index);
+        let kinds = &[Impairment::FaultyDisk];
+        if let Event::Fact(Fact::Applied { index, .. }) = event {
+            if keeps_for_peer(at) {
+                self.needed.insert(member, index);
+            } else if model.is_impaired(member, kinds, now_ns) {
+                self.delayed.insert(member, (index, now_ns));
+            }
         }
         if !matches!(event, Event::End) {
             return None;
@@ -46,15 +52,28 @@ impl Check for LogLength {
         let log = at.durable.log_of(at.media, member)?;
         // More entries arrive while the state is flushed. No follower lags at the end of a run.
         let most = 4 * at.settings.log_entries + 500;
-        let from = log.start.max(self.excused.get(&member).copied().unwrap_or(0));
+        let from = log.start.max(self.needed.get(&member).copied().unwrap_or(0));
         at.cases.add(checks::LOGS_CUT, true);
-        report_if(log.last > from + most, checks::LOGS_CUT, || {
-            let (start, last, entries) = (log.start, log.last, log.last - log.start);
-            format!(
-                "the log of {member} was not truncated: it holds {entries} entries (after index {start} up to {last}), \
+        let excuses = |&(index, at_ns): &(u64, u64)| {
+            log.last <= index + most
+                && model.excuses_rule(
+                    &table::DELAYED_FLUSH,
+                    kinds,
+                    (member, at_ns..=at_ns),
+                    checks::LOGS_CUT,
+                )
+        };
+        report_if(
+            log.last > from + most && !self.delayed.get(&member).is_some_and(excuses),
+            checks::LOGS_CUT,
+            || {
+                let (start, last, entries) = (log.start, log.last, log.last - log.start);
+                format!(
+                    "the log of {member} was not truncated: it holds {entries} entries (after index {start} up to {last}), \
                  expected at most {most}"
-            )
-        })
+                )
+            },
+        )
     }
 }
 
@@ -74,6 +93,6 @@ mod tests {
         };
         assert!(found(125, M2).is_empty(), "the limit is 1,000 entries");
         assert_eq!(found(124, M2), [checks::LOGS_CUT]);
-        assert!(found(124, M1).is_empty(), "the fault may have delayed the flush");
+        assert!(found(124, M1).is_empty(), "the excuse delayed_flush applies");
     }
 }

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use mettle_excuses::table;
+use mettle_scenarios::checks;
 use mettle_world::sabotaged;
 
 use crate::check::{Check, Context, Event, register};
@@ -44,7 +46,9 @@ impl PowerLoss {
         }
         let Some(moment) = moment(&mut copies) else { return copies.violation.clone() };
         let (check, source, member) = (self.clone(), at.settings.copies.clone()?, at.member);
-        let is_damaged = at.history.has_damage(member, at.durable, at.model);
+        let damaged = at.history.has_damage(member, at.durable, at.model).then_some(member);
+        let is_damaged =
+            at.model.excuses_now(&table::DAMAGED_FILES, damaged, member, checks::COPY_WAL);
         at.unlocked = Some(Box::new(move || {
             let mut copies = check.copies();
             copies.open(&source, member, moment, is_damaged);

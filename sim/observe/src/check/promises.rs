@@ -46,6 +46,11 @@ fn report(violation: MaybeViolation, at: &mut Context<'_>) {
     at.report(violation.map(|(rule, reason)| (rule, format!("{} {reason}", at.member))));
 }
 
+/// Only ongoing damage excuses a broken promise. The member must detect one-time damage itself.
+fn is_excused(at: &Context<'_>, rule: &str) -> bool {
+    at.durable.excuses_unreliable(at.member, rule)
+}
+
 /// One member's votes, acknowledgements and applied index. [`report`] puts the member's name before each message.
 #[derive(Debug, Default)]
 struct Promises {
@@ -62,15 +67,11 @@ struct Promises {
     is_back: bool,
     /// The index that the member must apply next, if known.
     next: Option<u64>,
-    /// Whether the member is exempt because a fault makes its disk lose or corrupt writes.
-    is_exempt: bool,
 }
 
 impl Promises {
     fn on_fact(&mut self, fact: Fact, at: &mut Context<'_>) {
         let Context { member, media, .. } = *at;
-        // Only ongoing damage exempts a member from the checks. The member must detect one-time damage itself.
-        self.is_exempt = !at.durable.trusts(member);
         if let Fact::Voted { .. } | Fact::Acknowledged { .. } | Fact::BecameLeader { .. } = fact {
             at.cases.add(checks::PROMISES_KEPT, self.is_back);
             report(self.takes_part(), at);
@@ -78,15 +79,19 @@ impl Promises {
         let (check, violation) = match fact {
             Fact::Voted { term, candidate } => {
                 let log = at.durable.log_of(media, member);
-                (checks::VOTE_DURABLE, log.and_then(|log| self.voted(term, candidate, log)))
+                let violation = log.and_then(|log| self.voted(term, candidate, log));
+                (checks::VOTE_DURABLE, violation.filter(|(rule, _)| !is_excused(at, rule)))
             }
             Fact::Acknowledged { term, index } => {
                 let (end, log) = (LogEnd { term, index }, at.durable.log_of(media, member));
-                (checks::ACKNOWLEDGED_DURABLE, log.and_then(|log| self.acknowledged(end, log)))
+                let violation = log.and_then(|log| self.acknowledged(end, log));
+                (checks::ACKNOWLEDGED_DURABLE, violation.filter(|(rule, _)| !is_excused(at, rule)))
             }
             Fact::Recovered { term, vote, start, last, digest } => (
                 checks::RECOVERY_WHOLE,
-                self.recovered(LogState { term, vote, start, last, digest }),
+                self.recovered(LogState { term, vote, start, last, digest }, |rule| {
+                    is_excused(at, rule)
+                }),
             ),
             Fact::BeginsNewLog => {
                 // A read replica joins with an empty disk.
@@ -94,7 +99,9 @@ impl Promises {
                     && !at.history.applied_by.contains_key(&member);
                 (
                     checks::PROMISES_KEPT,
-                    self.begins_new_log(is_new || at.durable.is_damaged(member)),
+                    self.begins_new_log(
+                        is_new || at.durable.excuses_damage(member, checks::PROMISES_KEPT),
+                    ),
                 )
             }
             Fact::Applied { index, .. } => (checks::APPLIED_IN_ORDER, self.applied(index)),
@@ -112,7 +119,7 @@ impl Promises {
             (self.term, self.vote) = (term, candidate);
         }
         let kept = durable_term > term || durable_term == term && durable_vote == candidate;
-        report_if(!kept && !self.is_exempt, checks::VOTE_DURABLE, || {
+        report_if(!kept, checks::VOTE_DURABLE, || {
             format!(
                 "voted for {candidate:016x} in term {term} before the vote was durable; its disk has \
                  term {durable_term}, vote {durable_vote:016x}"
@@ -133,7 +140,7 @@ impl Promises {
         let required = if term == self.acknowledged_term { self.acknowledged } else { index };
         // The leader of a later term may have truncated the log since.
         let kept = durable.term > term || durable.last.max(durable.start) >= required;
-        report_if(!kept && !self.is_exempt, checks::ACKNOWLEDGED_DURABLE, || {
+        report_if(!kept, checks::ACKNOWLEDGED_DURABLE, || {
             format!(
                 "acknowledged entries up to {required} to the leader of term {term}, but its log is \
                  durable only up to {}",
@@ -144,8 +151,8 @@ impl Promises {
 
     /// Releases a member from its votes and acknowledgements so far.
     fn release(&mut self) {
-        let Promises { survived, next, is_exempt, .. } = *self;
-        *self = Promises { survived, next, is_exempt, ..Promises::default() };
+        let Promises { survived, next, .. } = *self;
+        *self = Promises { survived, next, ..Promises::default() };
     }
 
     /// Records what a member that is about to start can recover from its WAL.
@@ -155,9 +162,9 @@ impl Promises {
     }
 
     /// Checks what a member recovered against the contents of its WAL, and notes any promise that it lost.
-    fn recovered(&mut self, read: LogState) -> MaybeViolation {
+    fn recovered(&mut self, read: LogState, is_excused: impl Fn(&str) -> bool) -> MaybeViolation {
         let survived = self.survived.take();
-        // No exemption applies here: whatever caused the corruption, the member could have detected it.
+        // No excuse applies here: whatever caused the corruption, the member could have detected it.
         if survived.is_some_and(|survived| survived.is_damaged) {
             let reason = format!(
                 "started from a corrupt WAL: it recovered entries up to {}, but a later record shows \
@@ -166,13 +173,13 @@ impl Promises {
             );
             return Some((checks::RECOVERY_WHOLE, reason));
         }
-        if self.is_exempt {
-            return None;
+        let forgot = self.forgotten(read);
+        if forgot.is_none() || !is_excused(checks::PROMISES_KEPT) {
+            self.forgot = forgot;
         }
-        self.forgot = self.forgotten(read);
         self.is_back = self.term > 0 || self.acknowledged > 0;
         let survived = survived?.log;
-        if survived == read {
+        if survived == read || is_excused(checks::RECOVERY_WHOLE) {
             return None;
         }
         let describe = |log: LogState| {
@@ -191,7 +198,7 @@ impl Promises {
 
     /// Checks that a member starts a new WAL only if a fault damaged the old one, and clears its promises.
     fn begins_new_log(&mut self, is_damaged: bool) -> MaybeViolation {
-        *self = Promises { is_exempt: self.is_exempt, ..Promises::default() };
+        *self = Promises::default();
         report_if(!is_damaged, checks::PROMISES_KEPT, || {
             "discarded its WAL and started a new one, although no fault had damaged it".to_owned()
         })
@@ -247,7 +254,8 @@ impl Promises {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixture::rule;
+    use crate::fixture::{Fixture, M1, M2, rule};
+    use crate::wal::Damage;
 
     const END: LogEnd = LogEnd { term: 3, index: 9 };
 
@@ -287,7 +295,7 @@ mod tests {
             let mut promises = Promises::default();
             assert_eq!(promises.voted(3, 1, log(3, 1, 9)), None);
             assert_eq!(promises.acknowledged(END, log(3, 1, 9)), None);
-            assert_eq!(promises.recovered(read), None);
+            assert_eq!(promises.recovered(read, |_| false), None);
             rule(promises.takes_part())
         };
         assert_eq!(after(log(3, 1, 9)), None);
@@ -301,29 +309,57 @@ mod tests {
     fn recovery_reads_what_its_log_holds() {
         let mut promises = Promises::default();
         promises.starts(intact(log(3, 1, 9)));
-        assert_eq!(promises.recovered(log(3, 1, 9)), None);
+        assert_eq!(promises.recovered(log(3, 1, 9), |_| false), None);
         for other in [log(3, 1, 8), log(3, 0, 9), LogState { digest: 8, ..log(3, 1, 9) }] {
             promises.starts(intact(log(3, 1, 9)));
-            assert_eq!(rule(promises.recovered(other)), Some(checks::RECOVERY_WHOLE), "{other:?}");
+            assert_eq!(
+                rule(promises.recovered(other, |_| false)),
+                Some(checks::RECOVERY_WHOLE),
+                "{other:?}"
+            );
         }
     }
 
     #[test]
-    fn detectable_corruption_is_never_exempt() {
-        let mut promises = Promises { is_exempt: true, ..Promises::default() };
+    fn detectable_corruption_is_never_excused() {
+        let mut promises = Promises::default();
         promises.starts(RecoverableLog { log: log(3, 1, 5), is_damaged: true });
-        assert_eq!(rule(promises.recovered(log(3, 1, 5))), Some(checks::RECOVERY_WHOLE));
+        assert_eq!(rule(promises.recovered(log(3, 1, 5), |_| true)), Some(checks::RECOVERY_WHOLE));
         promises.starts(intact(log(3, 1, 5)));
-        assert_eq!(promises.recovered(log(3, 1, 5)), None, "a torn tail looks like this too");
+        assert_eq!(
+            promises.recovered(log(3, 1, 5), |_| false),
+            None,
+            "a torn tail looks like this too"
+        );
+    }
+
+    const VOTE: Fact = Fact::Voted { term: 3, candidate: 2 };
+
+    fn damaged(member: Member, damage: Damage) -> Fixture {
+        let mut run = Fixture::of::<KeptPromises>();
+        run.rules.disk_damaged(member, damage, &run.disks);
+        run
     }
 
     #[test]
-    fn an_unreliable_disk_is_exempt() {
-        let mut promises = Promises { is_exempt: true, ..Promises::default() };
-        assert_eq!(promises.voted(3, 1, log(2, 1, 0)), None);
-        assert_eq!(promises.acknowledged(END, log(3, 1, 8)), None);
-        assert_eq!(promises.recovered(log(2, 1, 0)), None);
-        assert_eq!(promises.takes_part(), None);
+    fn an_unreliable_disk_excuses_only_its_own_member_until_its_repair() {
+        assert_eq!(damaged(M2, Damage::FromNowOn).facts(&[VOTE]), [checks::VOTE_DURABLE]);
+        let mut run = damaged(M1, Damage::FromNowOn);
+        let forgets = Fact::Recovered { term: 0, vote: 0, start: 0, last: 0, digest: 0 };
+        assert!(
+            run.facts(&[VOTE, Fact::Acknowledged { term: 3, index: 9 }, forgets, VOTE]).is_empty()
+        );
+        assert_eq!(run.rules.model.excuses().of(&mettle_excuses::table::UNRELIABLE_DISK), 4);
+        run.rules.disk_repaired(M1);
+        assert_eq!(run.facts(&[VOTE]), [checks::VOTE_DURABLE]);
+    }
+
+    #[test]
+    fn damage_excuses_a_new_wal_but_no_early_vote() {
+        assert_eq!(damaged(M2, Damage::Once).facts(&[Fact::BeginsNewLog]), [checks::PROMISES_KEPT]);
+        let mut run = damaged(M1, Damage::Once);
+        assert_eq!(run.facts(&[Fact::BeginsNewLog, VOTE]), [checks::VOTE_DURABLE]);
+        assert_eq!(run.rules.model.excuses().of(&mettle_excuses::table::DAMAGED_FILES), 1);
     }
 
     #[test]
@@ -332,7 +368,7 @@ mod tests {
         assert_eq!(promises.voted(3, 1, log(3, 1, 9)), None);
         promises.starts(RecoverableLog { log: log(3, 1, 5), is_damaged: true });
         assert_eq!(promises.begins_new_log(true), None);
-        assert_eq!(promises.recovered(log(1, 2, 9)), None);
+        assert_eq!(promises.recovered(log(1, 2, 9), |_| false), None);
         assert_eq!(promises.takes_part(), None);
         assert_eq!(rule(promises.begins_new_log(false)), Some(checks::PROMISES_KEPT));
     }

@@ -31,7 +31,20 @@ impl Model {
         rule: &str,
     ) -> bool {
         let causes = kinds.iter().flat_map(|kind| self.periods(*kind));
-        self.excuse(excuse, causes, &Failure::new(member, time, id_of(rule)))
+        self.is_any_impaired(kinds, 0)
+            && self.excuse(excuse, causes, &Failure::new(member, time, id_of(rule)))
+    }
+
+    /// Returns whether a cause that these members have now excuses that `member` broke `rule`. 0 is the whole cluster.
+    pub fn excuses_now(
+        &self,
+        excuse: &Excuse,
+        with_cause: impl IntoIterator<Item = impl Into<u64>>,
+        member: impl Into<u64>,
+        rule: &str,
+    ) -> bool {
+        let mut causes = with_cause.into_iter().map(|it| (it, 0..u64::MAX)).peekable();
+        causes.peek().is_some() && self.excuse(excuse, causes, &Failure::at(member, 0, id_of(rule)))
     }
 
     /// Adds uses that were counted elsewhere.

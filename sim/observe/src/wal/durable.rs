@@ -5,9 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use mettle_excuses::table;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
+use crate::model::Model;
 use crate::violation::{MaybeViolation, report_if};
 use crate::wal::LogReader;
 use crate::wal::log::LastEntry;
@@ -28,6 +30,8 @@ pub enum Damage {
 #[derive(Debug, Default)]
 pub struct Durable {
     reader: Option<LogReader>,
+    /// Counts the excuses.
+    pub(crate) model: Model,
     logs: BTreeMap<Member, Log>,
     /// WALs as they were before a fault replaced or damaged them. Their entries count as held until the member takes
     /// part in Raft with a new WAL.
@@ -154,16 +158,26 @@ impl Durable {
         self.logs.keys().copied().filter(|member| !self.replicas.contains(member))
     }
 
-    /// Returns whether a member's disk reliably stores what the member writes.
-    pub(crate) fn trusts(&self, member: Member) -> bool {
-        !self.distrusted.contains(&member)
+    /// Returns whether a disk that loses or corrupts writes excuses that a member broke `rule`.
+    pub(crate) fn excuses_unreliable(&self, member: Member, rule: &str) -> bool {
+        self.model.excuses_now(
+            &table::UNRELIABLE_DISK,
+            self.distrusted.iter().copied(),
+            member,
+            rule,
+        )
+    }
+
+    /// Returns whether damage of any kind excuses that a member broke `rule`.
+    pub(crate) fn excuses_damage(&self, member: Member, rule: &str) -> bool {
+        let damaged = self.distrusted.union(&self.damaged).copied();
+        self.model.excuses_now(&table::DAMAGED_FILES, damaged, member, rule)
     }
 
     /// Returns whether a member holds an entry, or held it before a fault destroyed it.
     fn holds(&self, member: Member, index: u64, entry: EntryId) -> bool {
         let lost = self.lost.iter().filter(|(of, _)| *of == member).map(|(_, log)| log);
-        self.distrusted.contains(&member)
-            || self.logs.get(&member).into_iter().chain(lost).any(|log| log.holds(index, entry))
+        self.logs.get(&member).into_iter().chain(lost).any(|log| log.holds(index, entry))
     }
 
     /// Reads the newly durable bytes of all WALs.
@@ -229,8 +243,8 @@ impl Durable {
 
     /// Returns the end of a member's WAL, unless its disk is unreliable.
     pub(crate) fn tail(&mut self, media: &dyn WalSource, member: Member) -> Option<Tail> {
-        let trusts = self.trusts(member);
-        self.followed(media, member)?.tail().filter(|_| trusts)
+        let tail = self.followed(media, member)?.tail();
+        tail.filter(|_| !self.excuses_unreliable(member, checks::IDLE_SEALED))
     }
 
     /// Returns the last entry of a member's WAL, unless the WAL is empty or a fault has damaged the disk.
@@ -239,16 +253,16 @@ impl Durable {
         media: &dyn WalSource,
         member: Member,
     ) -> Option<LastEntry> {
-        let is_damaged = self.is_damaged(member);
-        self.followed(media, member)?.last_entry().filter(|_| !is_damaged)
+        let last = self.followed(media, member)?.last_entry();
+        last.filter(|_| !self.excuses_damage(member, checks::LOG_UP_TO_DATE))
     }
 
     /// Returns the term that is durable on a member's disk, or `None` if it is unknown or the disk is damaged.
     #[cfg(madsim)]
     pub(crate) fn term_of(&mut self, media: &dyn WalSource, member: Member) -> Option<u64> {
-        let log = self.log_of(media, member)?;
+        let log = self.log_of(media, member).filter(|_| !self.is_damaged(member))?;
         if log.last == 0 {
-            return (!self.is_damaged(member)).then_some(log.term);
+            return Some(log.term);
         }
         // Recovery also reads a term from the state file. That term is at most the last WAL entry's term, so the result
         // is unknown if the WAL has no entry.
@@ -257,9 +271,9 @@ impl Durable {
 
     /// Returns the commit index that is durable in a member's WAL, unless it has none or a fault has damaged the disk.
     pub(crate) fn commit_of(&mut self, media: &dyn WalSource, member: Member) -> Option<u64> {
-        let is_damaged = self.is_damaged(member);
         let scan = &self.followed(media, member)?.scan;
-        scan.commit().map(|commit| commit.max(scan.start())).filter(|_| !is_damaged)
+        let commit = scan.commit()?.max(scan.start());
+        (!self.excuses_damage(member, checks::CONFIG_DURABLE)).then_some(commit)
     }
 
     /// Returns whether a fault has damaged or replaced a member's WAL.
@@ -271,14 +285,16 @@ impl Durable {
     pub(crate) fn lacks_of_earlier_terms(&self, member: Member, term: u64) -> Option<u64> {
         let mut latest = self.committed.iter().rev();
         let (index, (entry, _)) = latest.find(|(_, (entry, _))| entry.term < term)?;
-        (self.logs.contains_key(&member) && !self.holds(member, *index, *entry)).then_some(*index)
+        let lacks = self.logs.contains_key(&member) && !self.holds(member, *index, *entry);
+        (lacks && !self.excuses_unreliable(member, checks::LEADER_COMPLETE)).then_some(*index)
     }
 
     /// Returns the number of WALs that have an entry of `term` or later, and the quorum size. A WAL whose last entry is
     /// unknown is counted.
     pub(crate) fn sealed_in(&self, term: u64) -> (usize, usize) {
         let is_sealed = |member: Member, log: &Log| {
-            self.is_damaged(member) || log.last_entry().is_none_or(|last| last.term >= term)
+            log.last_entry().is_none_or(|last| last.term >= term)
+                || self.excuses_damage(member, checks::OWN_TERM_COMMITS)
         };
         let sealed = self.voters().filter(|it| is_sealed(*it, &self.logs[it])).count();
         (sealed, self.quorum())
@@ -306,7 +322,7 @@ impl Durable {
         let (Some(own), Some(leaders)) = (self.logs.get(&follower), self.logs.get(&leader)) else {
             return Ok(from);
         };
-        if members.iter().any(|member| self.is_damaged(*member)) {
+        if members.iter().any(|member| self.excuses_damage(*member, checks::LOGS_MATCH)) {
             return Ok(from);
         }
         // The leader of a later term may have truncated either log.
@@ -349,7 +365,8 @@ impl Durable {
         if !self.holds(member, index, entry) {
             self.followed(media, member);
         }
-        self.broken = !self.holds(member, index, entry);
+        self.broken = !self.holds(member, index, entry)
+            && !self.excuses_unreliable(member, checks::APPLIED_DURABLE);
         report_if(self.broken, checks::APPLIED_DURABLE, || {
             format!("{member} applied entry {index} before it was durable on its own disk")
         })
@@ -373,11 +390,16 @@ impl Durable {
     }
 
     fn lacks(&self, index: u64, entry: EntryId, quorum: usize) -> MaybeViolation {
-        let holders = || self.voters().filter(|member| self.holds(*member, index, entry));
-        if self.logs.is_empty() || holders().take(quorum).count() == quorum {
+        let holds = |member: &Member| self.holds(*member, index, entry);
+        if self.logs.is_empty() || self.voters().filter(holds).take(quorum).count() == quorum {
             return None;
         }
-        let holders: Vec<Member> = holders().collect();
+        let counts =
+            |it: &Member| holds(it) || self.excuses_unreliable(*it, checks::COMMITTED_DURABLE);
+        let holders: Vec<Member> = self.voters().filter(counts).collect();
+        if holders.len() >= quorum {
+            return None;
+        }
         let on = match holders[..] {
             [] => "on no disk".to_owned(),
             [only] => format!("only on the disk of {only}"),

@@ -8,6 +8,7 @@ use mettle_checker::history::{
     LeaseTimeToLiveRequest, Operand, PutRequest, RangeRequest, Request, RequestOp, TxnRequest,
     WatchCreateRequest,
 };
+use mettle_excuses::table::REPLACED_DATA;
 use mettle_kinds::released::REQUEST_BURST;
 use mettle_observe::model::Impairment;
 use mettle_spec::PlannedAction;
@@ -196,7 +197,13 @@ impl Burst<'_> {
         // Ids are not reused and voters are not demoted, so a target that is listed as before has not changed.
         let steady = self.targets(true, run.spec.traffic.deadline_ns).await;
         let is_apart = |it| {
-            model.is_impaired(it, &[Impairment::Displaced, Impairment::Maintained], planned.at_ns)
+            let kinds = [Impairment::Displaced, Impairment::Maintained];
+            run.excuses(
+                &REPLACED_DATA,
+                &kinds,
+                (it, planned.at_ns),
+                mettle_scenarios::checks::ADMIN_RESULT,
+            )
         };
         for ended in ended.into_iter().flatten() {
             let Case { at, ref target, .. } = ended.case;

@@ -21,7 +21,7 @@ impl Attempt<'_> {
                 && self.members().contains(&member)
             {
                 if let Err(reason) = self.retry(client, format!("at {member}, {wrong}")).await {
-                    if !self.run.lacks_intact_quorum() {
+                    if !self.run.excuses_outage(checks::MONITORING) {
                         self.run.violate(checks::MONITORING, reason);
                     }
                     return;

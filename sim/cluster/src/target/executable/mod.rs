@@ -99,7 +99,12 @@ impl Target for Executable {
     /// The program may be etcd, which promises little else.
     fn capabilities(&self) -> Capabilities {
         let has_peer_tls = self.programs.has_peer_tls();
-        Capabilities { has_maintenance_api: true, has_peer_tls, ..Capabilities::default() }
+        Capabilities {
+            has_maintenance_api: true,
+            has_peer_tls,
+            has_no_known_deviations: self.programs.are_mettle(),
+            ..Capabilities::default()
+        }
     }
 
     fn scope(&self) -> Scope {
@@ -197,10 +202,7 @@ impl Target for Executable {
 
     fn adapt_history(&self, records: &mut [Record], model: &Model) {
         let epochs_ns: Vec<_> = model.epochs().iter().map(|it| it.began_ns).collect();
-        if stale_renewals::make_unknown(records, &epochs_ns) {
-            let what = "renewals in a term that had ended, which etcd does not order";
-            model.not_checked(what.to_owned());
-        }
+        stale_renewals::make_unknown(records, &epochs_ns, model);
     }
 
     fn manifest(&self, model: &Model) -> Option<Manifest> {

@@ -51,6 +51,7 @@ impl Target for RealServers {
         Capabilities {
             has_maintenance_api: self.has_maintenance_api,
             is_shared,
+            has_no_known_deviations: self.settings.promises,
             ..Capabilities::default()
         }
     }

@@ -3,6 +3,7 @@
 use futures_util::future::try_join_all;
 use mettle_api::etcdserverpb as pb;
 use mettle_checker::access::{Change, LOCK_SLOT, NO_PASSWORD, READ, Setting, WRITE, slot_range};
+use mettle_excuses::table::DOWNGRADE;
 use mettle_observe::model::Impairment;
 use mettle_platform::transport::never_sent;
 use mettle_reports::timeline::Topic;
@@ -211,13 +212,18 @@ impl Actor {
             result => result,
         };
         let error = result.as_ref().map_or_else(Status::message, |_| "");
-        if matches!(step, Step::AddAccount(_))
-            && !run.model().is_any_impaired(&[Impairment::Downgrading], call_ns)
-        {
+        if matches!(step, Step::AddAccount(_)) {
             let at = self.member;
             let reason =
                 format!("a member with a quorum refused the first user: {at} returned {error:?}");
-            run.verify(checks::AUTH_SET_UP, !error.ends_with("unhealthy cluster"), reason);
+            let holds = !error.ends_with("unhealthy cluster")
+                || run.excuses(
+                    &DOWNGRADE,
+                    &[Impairment::Downgrading],
+                    (at, call_ns),
+                    checks::AUTH_SET_UP,
+                );
+            run.verify(checks::AUTH_SET_UP, holds, reason);
         }
         if result.as_ref().is_err_and(never_sent)
             || is_stale_token(error)

@@ -1,11 +1,14 @@
 //! The conditions under which a result can be predicted: whether authentication is enabled, and faults are absent.
 
+use std::ops::Range;
+
 use mettle_checker::access::{Change, Setting};
 use mettle_observe::model::Impairment;
 use mettle_scenarios::time::MILLISECOND;
 use mettle_world::member::Member;
 
 use super::actor::Actor;
+use crate::excuse;
 
 impl Actor {
     /// Returns the requests to enable authentication (1) or to disable it (0).
@@ -30,13 +33,9 @@ impl Actor {
         self.switches(0).iter().any(|it| it.call_ns > at_ns && it.return_ns.is_some())
     }
 
-    /// Returns whether a wall clock may have been wrong at any time.
-    pub(super) fn has_seen_clock_fault(&self) -> bool {
-        self.run
-            .ledger
-            .spans()
-            .iter()
-            .any(|it| it.name.starts_with("clock") || it.name == "suspend")
+    /// Returns whether a wall clock that may have been wrong excuses that a member broke `rule`.
+    pub(super) fn excuses_clock(&self, rule: &str) -> bool {
+        excuse::wrong_clock(self.run.model(), &self.run.ledger.spans(), self.now_ns(), rule)
     }
 
     /// Turns to a member that no action targets, if there is one. A call that times out checks nothing.
@@ -70,7 +69,11 @@ impl Actor {
         }
         let since_ns = since_ns.saturating_sub(self.run.election_ns());
         self.is_undisturbed(self.member, since_ns)
-            && !self.run.model().is_any_impaired(&[Impairment::Targeted], since_ns)
+            && !excuse::disturbed_call(
+                self.run.model(),
+                self.periods(Impairment::Targeted),
+                since_ns,
+            )
     }
 
     /// Returns when the member's latest process had read its WAL (ns). Real processes do not report that.
@@ -91,11 +94,22 @@ impl Actor {
     pub(super) fn is_undisturbed(&self, member: Member, since_ns: u64) -> bool {
         use Impairment::{ClockDrift, CorruptAlarm, Displaced, NoSpace, SlowDisk, Stalled};
         let kinds = [Stalled, ClockDrift, SlowDisk, NoSpace, CorruptAlarm, Displaced];
+        let own = self.periods(Impairment::Targeted).filter(|(it, _)| *it == u64::from(member));
+        let (exemptions, faults) = (self.run.ledger.exemptions(), self.run.ledger.spans());
+        let periods = own
+            .chain(kinds.into_iter().flat_map(|kind| self.periods(kind)))
+            .chain(
+                exemptions
+                    .iter()
+                    .map(|it| (0, it.interval.start..it.interval.end.saturating_add(1))),
+            )
+            .chain(faults.iter().map(|it| (0, excuse::lasting(it))));
         self.run.capabilities().reports_events
             && self.started_ns(member) < since_ns
-            && !self.run.model().is_impaired(member, &[Impairment::Targeted], since_ns)
-            && !self.run.model().is_any_impaired(&kinds, since_ns)
-            && self.run.ledger.exemptions().iter().all(|it| it.interval.end < since_ns)
-            && self.run.ledger.spans().iter().all(|it| it.end_ns.unwrap_or(it.start_ns) < since_ns)
+            && !excuse::disturbed_call(self.run.model(), periods, since_ns)
+    }
+
+    fn periods(&self, kind: Impairment) -> impl Iterator<Item = (u64, Range<u64>)> {
+        self.run.model().periods(kind).into_iter().map(|(member, time)| (member.into(), time))
     }
 }

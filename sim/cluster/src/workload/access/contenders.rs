@@ -195,7 +195,12 @@ impl Actor {
         self.deadline_ns = self.deadline_ns.max(u64::from(ms) * MILLISECOND);
         let opened = self.call(Observe(request.clone())).await;
         // etcd ends a denied stream with OK, so only a message proves that it was allowed.
-        let mut is_undecided = opened.is_ok() && !self.run.capabilities().reports_denied_streams;
+        let mut is_undecided = opened.is_ok()
+            && crate::excuse::deviation(
+                self.run.model(),
+                &mettle_excuses::table::SILENT_DENIAL,
+                "Observe stream without a message",
+            );
         let opened =
             if is_undecided { opened } else { self.decided(&what, needs(), call_ns, opened) };
         let mut responses = opened?;

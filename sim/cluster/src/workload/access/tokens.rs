@@ -104,10 +104,11 @@ impl Actor {
                 // The age of a signed token matters only if it has not expired.
                 result => result.is_err_and(|it| it.code() == Code::Unauthenticated),
             };
-            if self.is_enforced_since(call_ns) && !self.has_seen_clock_fault() {
+            if self.is_enforced_since(call_ns) {
                 let reason =
                     format!("a token outlived its TTL without being used: at {}", self.member);
-                self.run.verify(checks::AUTH_TOKEN_ENDS, is_expired, reason);
+                let holds = is_expired || self.excuses_clock(checks::AUTH_TOKEN_ENDS);
+                self.run.verify(checks::AUTH_TOKEN_ENDS, holds, reason);
             }
             self.move_on();
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use mettle_excuses::table::DAMAGED_COPY;
 use mettle_observe::model::Role;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
@@ -48,9 +49,9 @@ impl Maintainer {
         if !self.run.capabilities().recovers_stored_writes {
             return self.model().not_checked("which writes a forced new cluster keeps".to_owned());
         }
-        if Member::all(self.run.spec.members).any(|member| !self.run.budget.is_whole(member)) {
-            let what = "whether a write lost its last copy while a disk was damaged";
-            self.model().not_checked(what.to_owned());
+        let damaged =
+            Member::all(self.run.spec.members).filter(|it| !self.run.budget.is_whole(*it));
+        if self.model().excuses_now(&DAMAGED_COPY, damaged, 0_u64, checks::LAST_COPY) {
             return self.note_removed();
         }
         let copies: BTreeSet<u32> =

@@ -102,7 +102,7 @@ impl Maintainer {
 
     /// A failure to serve is a violation only if service is owed, and a quorum of disks is intact.
     fn failure(&self, is_owed: bool, reason: String) -> Convergence {
-        if is_owed && !self.run.lacks_intact_quorum() {
+        if is_owed && !self.run.excuses_outage("converge") {
             Convergence::Missed { reason }
         } else {
             Convergence::NotOwed { reason }

@@ -90,9 +90,11 @@ impl Tenant {
         // A signed token's expiry is rounded down to a second, and a lowered threshold evicts simple ones.
         let may_be_gone = age_ns + 3 * SECOND / 2 > limits.token_ttl_s * SECOND
             || limits.signed_tokens == 0 && limits.thresholds_permille > 0
-            || actor.has_seen_clock_fault()
             || !actor.is_enforced_since(token.login.start);
         let reason = format!("a valid token was rejected: that of {}", actor.describe("a login"));
-        self.verify(checks::AUTH_TOKEN_KEPT, may_be_gone || error.ends_with("is old"), reason);
+        let holds = may_be_gone
+            || error.ends_with("is old")
+            || actor.excuses_clock(checks::AUTH_TOKEN_KEPT);
+        self.verify(checks::AUTH_TOKEN_KEPT, holds, reason);
     }
 }

@@ -1,0 +1,20 @@
+//! The causes of exemptions from the availability checks. Each exemption is one use.
+
+excuses! {
+    /// A fault, a directed test, an exit or the operator hinders the member, its links or its clients. The checks resume
+    /// with the next [steady window](../guarantees.md#checks-of-availability).
+    HINDERED_MEMBER: "hindered_member", Own, During, ["service."],
+    test "sim/cluster/src/verdict/availability.rs" an_exemption_covers_only_its_member_and_its_time;
+
+    /// A member works only in part or at times, so a proxy or a library may stay with it. A dead or isolated one is no cause.
+    INDIRECT_CLIENT: "indirect_client", Any, During, ["service."],
+    test "sim/cluster/src/verdict/availability.rs" a_proxy_must_leave_a_dead_member;
+
+    /// The arbiter leads, and a data member may have missed more writes than an arbiter's log keeps.
+    BEHIND_ARBITER: "behind_arbiter", Any, During, ["service."],
+    test "sim/cluster/src/verdict/availability.rs" only_an_arbiter_that_has_overflowed_may_block_its_term;
+
+    /// A run whose election timeout is below ten round trips, against etcd's tuning guide.
+    SLOW_NETWORK: "slow_network", Any, During, ["service."],
+    test "sim/cluster/src/verdict/availability.rs" ten_round_trips_are_enough_for_an_election;
+}

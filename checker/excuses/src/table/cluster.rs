@@ -1,0 +1,39 @@
+//! The excuses of the checks that a simulation's clients and its operator make.
+
+excuses! {
+    /// A disk has unrepaired damage. It may have held the only copy of a write.
+    DAMAGED_COPY: "damaged_copy", Any, During, ["operator.last_copy"],
+    test "sim/cluster/src/excuse/tests.rs" damage_excuses_a_lost_copy_and_a_lost_quorum_excuses_an_outage;
+
+    /// No quorum of voters has intact disks, as only an `unrestricted` plan allows.
+    NO_INTACT_QUORUM: "no_intact_quorum", Any, During, ["converge", "api.monitoring"],
+    test "sim/cluster/src/excuse/tests.rs" damage_excuses_a_lost_copy_and_a_lost_quorum_excuses_an_outage;
+
+    /// The member has another member's disk. It must refuse it, and stays down.
+    FOREIGN_DISK: "foreign_disk", Own, FromThenOn, ["converge"],
+    test "sim/cluster/src/excuse/tests.rs" only_the_member_with_a_foreign_disk_may_stay_down;
+
+    /// The operator is replacing the member's files, or otherwise maintaining it, so two responses may show different data.
+    REPLACED_DATA: "replaced_data", Own, During, ["stream.slow_reader", "member.admin_result"],
+    test "sim/cluster/src/excuse/tests.rs" an_impairment_excuses_nothing_after_its_end;
+
+    /// The leader has a fault, and may notice late that it holds the only current copy.
+    IMPAIRED_LEADER: "impaired_leader", Own, During, ["arbiter.single_copy"],
+    test "sim/cluster/src/excuse/tests.rs" an_impairment_excuses_nothing_after_its_end;
+
+    /// A clock drifts within two retention periods. If it is the leader's, all members compact early.
+    EARLY_COMPACTION: "early_compaction", Any, During, ["compaction.retention"],
+    test "sim/cluster/src/excuse/tests.rs" an_impairment_excuses_nothing_after_its_end;
+
+    /// A downgrade is enabled, so the cluster may refuse its first user.
+    DOWNGRADE: "downgrade", Any, During, ["auth.set_up"],
+    test "sim/cluster/src/excuse/tests.rs" an_impairment_excuses_nothing_after_its_end;
+
+    /// A clock was changed, or a machine suspended. The members may then disagree about the age of a token.
+    WRONG_CLOCK: "wrong_clock", Any, FromThenOn, ["auth.token_kept", "auth.token_ends"],
+    test "sim/cluster/src/excuse/tests.rs" only_a_fault_of_a_clock_excuses_the_age_of_a_token;
+
+    /// A fault, an alarm or a recovery during a call of the access workload. Only the checks that depend on timing are suspended.
+    DISTURBED_CALL: "disturbed_call", Any, During, ["timing of locks, tokens and streams"],
+    test "sim/cluster/src/excuse/tests.rs" an_impairment_excuses_nothing_after_its_end;
+}

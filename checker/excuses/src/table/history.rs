@@ -1,0 +1,42 @@
+//! The excuses of the checks of a history, and the known deviations of etcd.
+
+use crate::scope::Release;
+
+excuses! {
+    /// The member serves keys-only ranges from its index, which has no leases
+    /// ([etcd #22209](https://github.com/etcd-io/etcd/issues/22209)). Each such response with a key without a lease is a use.
+    KEYS_ONLY_LEASE: "keys_only_lease", Own, During, ["keys-only range without the lease"],
+    releases Release(3, 7, 0)..Release(3, 8, 0),
+    test "checker/src/context/tests.rs" only_a_member_that_runs_etcd_3_7_may_omit_a_lease;
+
+    /// etcd renews a lease without a quorum ([etcd #13915](https://github.com/etcd-io/etcd/issues/13915)). Such a renewal
+    /// counts as of unknown outcome.
+    STALE_RENEWAL: "stale_renewal", Any, During, ["renewal in a term that had ended"],
+    releases Release(3, 0, 0)..Release(3, 8, 0),
+    test "sim/cluster/src/target/executable/stale_renewals.rs" only_a_renewal_after_a_higher_term_of_its_epoch_is_unknown;
+
+    /// etcd ends a denied `Observe` stream with OK, so only a message proves that the stream was allowed.
+    SILENT_DENIAL: "silent_denial", Any, During, ["Observe stream without a message"],
+    releases Release(3, 0, 0)..Release(3, 8, 0),
+    test "sim/cluster/src/excuse/tests.rs" a_deviation_needs_a_release_that_has_it;
+
+    /// A `RangeStream` of the current revision, which a compaction may overtake. The client repeats it with `Range`.
+    OVERTAKEN_STREAM: "overtaken_stream", Any, During, ["required revision has been compacted"],
+    test "sim/cluster/src/excuse/tests.rs" only_a_stream_of_the_current_revision_may_be_overtaken;
+
+    /// A disk was full, or a NOSPACE alarm was raised. Any member may hold the alarm until it is disarmed.
+    NO_SPACE: "no_space", Any, FromThenOn, ["database space exceeded"],
+    test "checker/src/context/tests.rs" an_alarm_excuses_its_own_error_after_its_cause;
+
+    /// A CORRUPT alarm was raised. Any member may hold it until it is disarmed.
+    CORRUPT_ALARM: "corrupt_alarm", Any, FromThenOn, ["corrupt cluster"],
+    test "checker/src/context/tests.rs" an_alarm_excuses_its_own_error_after_its_cause;
+
+    /// A run in which a clock was fast. A lease may end early, by at most the time that clocks gained.
+    FAST_CLOCK: "fast_clock", Any, During, ["early expiry"],
+    test "checker/src/context/tests.rs" a_lease_ends_early_by_at_most_the_gain_of_clocks;
+
+    /// A run in which the operator changed the membership, or replaced a member's files.
+    REPLACED_MEMBER: "replaced_member", Any, During, ["new member id at an address"],
+    test "checker/src/context/tests.rs" a_replacement_excuses_a_new_member_id_but_no_new_cluster_id;
+}

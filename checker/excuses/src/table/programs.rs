@@ -1,0 +1,29 @@
+//! The excuses of failed calls in the `mettle` crate.
+
+excuses! {
+    /// A node's current process has had an I/O error or a full disk, or its files are damaged. In an engine, a true `buggify!`
+    /// counts too. A cluster with an intact quorum must still serve some calls.
+    NODE_DISK: "node_disk", Any, During, ["no_error", "no_hang"],
+    test "sim/mettle/tests/it/engine_checks.rs" an_error_needs_an_explanation_in_its_own_process;
+
+    /// One of several nodes was wiped, and may be unable to rejoin. A cluster with an intact quorum must still serve some calls.
+    WIPED_NODE: "wiped_node", Any, FromThenOn, ["no_error", "no_hang"],
+    test "sim/mettle/tests/it/cluster_checks.rs" a_wiped_node_excuses_errors_but_no_outage;
+
+    /// A cluster is starting, has a fault, or [recovers](../any-system.md#what-a-fault-explains) from a fault, an exit or
+    /// a change of leader.
+    RECOVERING_CLUSTER: "recovering_cluster", Any, During, ["no_error", "no_hang"],
+    test "sim/mettle/tests/it/cluster_checks.rs" an_election_may_take_seconds;
+
+    /// A client has not found the leader yet, and tries each follower once.
+    LEADER_SEARCH: "leader_search", Any, During, ["no_error"],
+    test "sim/mettle/tests/it/cluster_checks.rs" a_client_may_search_for_the_leader;
+
+    /// After a fault, a client may meet one stale connection to each node, and try each follower once.
+    STALE_CONNECTION: "stale_connection", Any, During, ["no_error", "no_hang"],
+    test "sim/mettle/tests/it/cluster_checks.rs" a_steady_cluster_must_reply;
+
+    /// An engine is paused, or its disk is slow, full or failing. Only that time is deducted, and each poll of the call is a use.
+    DELAYED_CALL: "delayed_call", Own, During, ["no_hang"],
+    test "sim/mettle/tests/it/engine_checks.rs" a_call_is_overdue;
+}

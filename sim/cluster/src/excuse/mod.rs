@@ -1,0 +1,87 @@
+//! Finds the causes of the [excuses](mettle_excuses::table) that are more than an impairment in the cluster model.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::sync::Mutex;
+
+use mettle_checker::Releases;
+use mettle_excuses::{Cause, Excuse, Failure, Release, table};
+use mettle_observe::model::{Impairment, Model, id_of};
+use mettle_plans::fault_budget::FaultBudget;
+use mettle_reports::timeline::FaultSpan;
+use mettle_world::member::Member;
+
+/// The versions that the members have reported, if they may be etcd's.
+#[derive(Default)]
+pub(crate) struct Versions {
+    pub(crate) by_member: Releases,
+    all: BTreeSet<Release>,
+}
+
+impl Versions {
+    pub(crate) fn with<T>(model: &Model, access: impl FnOnce(&mut Versions) -> T) -> T {
+        access(&mut model.shared(Mutex::default).lock().expect("no holder panics"))
+    }
+
+    pub(crate) fn report(model: &Model, member: Member, version: &str, at_ns: u64) {
+        Versions::with(model, |it| {
+            it.by_member.report(member.into(), version, at_ns);
+            it.all.extend(Release::parse(version));
+        });
+    }
+}
+
+/// Returns whether a member has run a release whose known deviation excuses `error`.
+pub(crate) fn deviation(model: &Model, excuse: &Excuse, error: &str) -> bool {
+    let releases = Versions::with(model, |it| it.all.clone());
+    let causes = releases.into_iter().map(|it| Cause::running(0_u64, Some(it)));
+    model.excuse(excuse, causes, &Failure::at(0_u64, 0, error))
+}
+
+/// Returns whether a `RangeStream` of this revision may end with `error`.
+pub(crate) fn overtaken_stream(model: &Model, revision: i64, error: &str) -> bool {
+    model.excuses_now(&table::OVERTAKEN_STREAM, (revision <= 0).then_some(0_u64), 0_u64, error)
+}
+
+/// Returns whether no quorum of voters has intact disks.
+pub(crate) fn lacks_intact_quorum(model: &Model, budget: &FaultBudget) -> bool {
+    let voters = model.listed_voters();
+    2 * voters.iter().filter(|it| budget.is_whole(**it)).count() <= voters.len()
+}
+
+/// Returns whether the lack of an intact quorum excuses that the cluster fails a check.
+pub(crate) fn no_intact_quorum(model: &Model, budget: &FaultBudget, check: &str) -> bool {
+    let cause = lacks_intact_quorum(model, budget).then_some(0_u64);
+    model.excuses_now(&table::NO_INTACT_QUORUM, cause, 0_u64, id_of(check))
+}
+
+/// Returns whether a member may stay down because it has another member's disk.
+pub(crate) fn foreign_disk(model: &Model, member: Member, now_ns: u64) -> bool {
+    let kinds = [Impairment::ForeignDisk];
+    model.excuses_rule(&table::FOREIGN_DISK, &kinds, (member, now_ns..=now_ns), "converge")
+}
+
+/// Returns whether one of the `faults` so far excuses that a member is wrong about the age of a token.
+pub(crate) fn wrong_clock(model: &Model, faults: &[FaultSpan], now_ns: u64, rule: &str) -> bool {
+    let of_clocks = faults.iter().filter(|it| it.name.starts_with("clock") || it.name == "suspend");
+    let failure = Failure::at(0_u64, now_ns, id_of(rule));
+    model.excuse(&table::WRONG_CLOCK, of_clocks.map(|it| (0_u64, lasting(it))), &failure)
+}
+
+/// Returns the time of a fault, including its end. One that has no end is only a moment.
+pub(crate) fn lasting(fault: &FaultSpan) -> Range<u64> {
+    fault.start_ns..fault.end_ns.unwrap_or(fault.start_ns).saturating_add(1)
+}
+
+/// Returns whether one of these periods of a member, or of the cluster (0), disturbs a call that began at `since_ns`.
+pub(crate) fn disturbed_call(
+    model: &Model,
+    periods: impl Iterator<Item = (u64, Range<u64>)>,
+    since_ns: u64,
+) -> bool {
+    let failure = Failure::new(0_u64, since_ns..=u64::MAX, "timing of locks, tokens and streams");
+    model.excuse(&table::DISTURBED_CALL, periods, &failure)
+}

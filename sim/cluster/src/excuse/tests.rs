@@ -1,0 +1,98 @@
+//! Each test has a failure that is excused, and some just outside the excuse's scope.
+
+use mettle_scenarios::checks;
+use mettle_spec::RunSpec;
+
+use super::*;
+
+const M1: Member = Member::new(1);
+const M2: Member = Member::new(2);
+
+fn three_members() -> Model {
+    Model::of(&RunSpec::from(&crate::target::test_plan("members = 3")))
+}
+
+#[test]
+fn a_deviation_needs_a_release_that_has_it() {
+    let model = Model::default();
+    let is_excused = |error| deviation(&model, &table::SILENT_DENIAL, error);
+    let silent = "Observe stream without a message";
+    assert!(!is_excused(silent), "the release is unknown");
+    Versions::report(&model, M1, "3.8.0", 0);
+    assert!(!is_excused(silent));
+    Versions::report(&model, M2, "3.4.23", 0);
+    assert!(is_excused(silent) && !is_excused("Lock without a message"));
+}
+
+#[test]
+fn only_a_stream_of_the_current_revision_may_be_overtaken() {
+    let (model, compacted) =
+        (Model::default(), "etcdserver: mvcc: required revision has been compacted");
+    assert!(overtaken_stream(&model, 0, compacted) && !overtaken_stream(&model, 7, compacted));
+    assert!(!overtaken_stream(&model, 0, "required revision is a future revision"));
+    assert_eq!(model.excuses().of(&table::OVERTAKEN_STREAM), 1);
+}
+
+#[test]
+fn damage_excuses_a_lost_copy_and_a_lost_quorum_excuses_an_outage() {
+    let (model, budget) = (three_members(), FaultBudget::new(3, true));
+    let excused = || {
+        let damaged = Member::all(3).filter(|it| !budget.is_whole(*it));
+        let copy = model.excuses_now(&table::DAMAGED_COPY, damaged, 0_u64, checks::LAST_COPY);
+        let others = ["converge", checks::MONITORING, checks::LAST_COPY];
+        (copy, others.map(|check| no_intact_quorum(&model, &budget, check)))
+    };
+    assert_eq!(excused(), (false, [false; 3]));
+    budget.damage(&[M1, M2], &[]).unwrap();
+    assert_eq!(excused(), (true, [true, true, false]));
+    budget.repaired(M1);
+    assert_eq!(excused(), (true, [false; 3]));
+    budget.repaired(M2);
+    assert_eq!(excused(), (false, [false; 3]));
+}
+
+#[test]
+fn only_the_member_with_a_foreign_disk_may_stay_down() {
+    let model = Model::default();
+    model.impair(M1, Impairment::ForeignDisk, 5);
+    model.impair(M2, Impairment::Damaged, 5);
+    assert!(foreign_disk(&model, M1, 9) && !foreign_disk(&model, M2, 9));
+    assert!(!foreign_disk(&model, M1, 4));
+}
+
+#[test]
+fn an_impairment_excuses_nothing_after_its_end() {
+    let cases = [
+        (table::REPLACED_DATA, Impairment::Displaced, checks::SLOW_READER, false),
+        (table::REPLACED_DATA, Impairment::Maintained, checks::ADMIN_RESULT, false),
+        (table::IMPAIRED_LEADER, Impairment::Targeted, checks::SINGLE_COPY, false),
+        (table::EARLY_COMPACTION, Impairment::ClockDrift, checks::RETENTION_KEPT, true),
+        (table::DOWNGRADE, Impairment::Downgrading, checks::AUTH_SET_UP, true),
+    ];
+    let model = Model::default();
+    for (excuse, kind, rule, covers_peers) in cases {
+        model.impair(M1, kind, 10);
+        model.restore(M1, kind, 20);
+        let covers = |member, since_ns: u64, rule| {
+            model.excuses_rule(&excuse, &[kind], (member, since_ns..=30), rule)
+        };
+        assert!(covers(M1, 19, rule) && !covers(M1, 20, rule), "{}", excuse.name);
+        assert_eq!(covers(M2, 19, rule), covers_peers, "{}", excuse.name);
+        assert!(!covers(M1, 19, checks::LAST_COPY), "{}", excuse.name);
+    }
+    let is_disturbed = |since_ns| disturbed_call(&model, [(1, 10..20)].into_iter(), since_ns);
+    assert!(is_disturbed(19) && !is_disturbed(20));
+}
+
+#[test]
+fn only_a_fault_of_a_clock_excuses_the_age_of_a_token() {
+    let is_excused = |name: &str, now_ns, rule| {
+        let (name, target) = (name.to_owned(), String::new());
+        let fault = FaultSpan { id: 1, name, target, start_ns: 10, end_ns: Some(20) };
+        wrong_clock(&Model::default(), &[fault], now_ns, rule)
+    };
+    assert!(is_excused("clock_jump", 30, checks::AUTH_TOKEN_ENDS));
+    assert!(!is_excused("clock_jump", 9, checks::AUTH_TOKEN_ENDS));
+    assert!(!is_excused("clock_jump", 30, checks::AUTH_DECISION));
+    assert!(!is_excused("pause", 30, checks::AUTH_TOKEN_ENDS));
+}
