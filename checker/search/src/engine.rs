@@ -18,6 +18,10 @@ const MODEL_BYTES_PER_OP: usize = 320;
 const FIXED: usize = 64 << 10;
 /// Maximum cache size, in bytes.
 const CACHE_MAX: usize = 32 << 20;
+/// Once the path holds this many bytes, it stops keeping lists of more than [`KEPT_CANDIDATES`] untried candidates.
+/// With thousands of concurrent operations, those lists would need quadratic memory.
+const KEPT_BYTES: usize = 4 << 20;
+const KEPT_CANDIDATES: usize = 64;
 
 /// Returns the minimum memory needed to start a search, in bytes.
 fn base_bytes<M: Model>(model: &M, calls: &[Call<M::Op>]) -> usize {
@@ -45,8 +49,14 @@ struct Linearized<S> {
     entry: u32,
     /// The state before the operation.
     state: S,
-    /// The candidates not tried yet; empty for a read-only operation, which needs no alternatives.
-    rest: Vec<u32>,
+    rest: Untried,
+}
+
+/// The candidates not tried yet; none for a read-only operation, which needs no alternatives.
+enum Untried {
+    Kept(Vec<u32>),
+    /// Only their number. Backtracking computes the list again.
+    Counted(usize),
 }
 
 struct Search<'a, M: Model> {
@@ -145,7 +155,11 @@ impl<'a, M: Model> Search<'a, M> {
                         set ^= scatter(self.list.op(entry) as u64, self.seed);
                         left -= 1;
                         let state = std::mem::replace(&mut state, next);
-                        self.linearize(Linearized { entry, state, rest: Vec::new() });
+                        self.linearize(Linearized {
+                            entry,
+                            state,
+                            rest: Untried::Kept(Vec::new()),
+                        });
                         continue;
                     }
                     None => self.candidates(),
@@ -158,7 +172,7 @@ impl<'a, M: Model> Search<'a, M> {
                     set = larger;
                     left -= usize::from(self.calls[op].returned.is_some());
                     let state = std::mem::replace(&mut state, next);
-                    self.linearize(Linearized { entry, state, rest });
+                    self.linearize(Linearized { entry, state, rest: self.stored(rest) });
                 } else {
                     candidates = Some(rest);
                 }
@@ -170,9 +184,29 @@ impl<'a, M: Model> Search<'a, M> {
             set ^= scatter(op as u64, self.seed);
             left += usize::from(self.calls[op].returned.is_some());
             state = last.state;
-            candidates = Some(last.rest);
+            candidates = Some(self.restored(last.rest));
         }
         Outcome::Linearizable(self.path.iter().map(|done| self.list.op(done.entry)).collect())
+    }
+
+    fn stored(&self, rest: Vec<u32>) -> Untried {
+        if self.path_bytes > KEPT_BYTES && rest.capacity() > KEPT_CANDIDATES {
+            Untried::Counted(rest.len())
+        } else {
+            Untried::Kept(rest)
+        }
+    }
+
+    /// Returns the untried candidates of the operation that was just taken back.
+    fn restored(&mut self, rest: Untried) -> Vec<u32> {
+        match rest {
+            Untried::Kept(rest) => rest,
+            Untried::Counted(count) => {
+                let mut all = self.candidates();
+                all.truncate(count);
+                all
+            }
+        }
     }
 
     fn linearize(&mut self, done: Linearized<M::State>) {
@@ -199,7 +233,8 @@ impl<'a, M: Model> Search<'a, M> {
 
     /// Returns the heap size of an entry of `path`, including unused vector capacity.
     fn bytes(&self, done: &Linearized<M::State>) -> usize {
-        self.model.heap_bytes(&done.state) + done.rest.capacity() * size_of::<u32>()
+        let kept = if let Untried::Kept(rest) = &done.rest { rest.capacity() } else { 0 };
+        self.model.heap_bytes(&done.state) + kept * size_of::<u32>()
     }
 
     /// Returns the state after `op`, unless the step is illegal, is pruned, or repeats a search state already visited.

@@ -261,3 +261,43 @@ fn thirty_concurrent_processes() {
     let Outcome::Illegal(stuck) = stale.outcome else { panic!("the stale read was not detected") };
     assert!(stuck.order.len() < 5 && !stuck.rejected.is_empty(), "{stuck:?}");
 }
+
+/// Logs its operations' numbers. Its states are so large that the search does not keep long lists of candidates.
+struct DeadEnd;
+
+impl Model for DeadEnd {
+    type Op = u64;
+    type State = Vec<u64>;
+    type Mismatch = &'static str;
+
+    fn initial(&self) -> Vec<u64> {
+        Vec::new()
+    }
+
+    /// Accepts 0, then 1 or 2, and only after 2 all the others.
+    fn step(&self, state: &Vec<u64>, op: &u64) -> Result<Vec<u64>, &'static str> {
+        let is_legal = match state[..] {
+            [] => *op == 0,
+            [_] => *op <= 2,
+            [_, second, ..] => second == 2,
+        };
+        is_legal.then(|| [&state[..], &[*op]].concat()).ok_or("out of order")
+    }
+
+    fn digest(&self, state: &Vec<u64>) -> u128 {
+        state.get(1).map_or(0, |second| u128::from(*second))
+    }
+
+    fn heap_bytes(&self, _: &Vec<u64>) -> usize {
+        5 << 20
+    }
+}
+
+#[test]
+fn backtracking_recovers_candidates_that_were_not_kept() {
+    let calls: Vec<_> =
+        (0..100).map(|op| Call { op, call: op, returned: Some(100 + op) }).collect();
+    let found = search(&DeadEnd, &calls, &Limits::default());
+    let Outcome::Linearizable(order) = found.outcome else { panic!("{:?}", found.outcome) };
+    assert_eq!(order[..4], [0, 2, 1, 3]);
+}

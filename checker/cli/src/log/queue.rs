@@ -3,8 +3,9 @@
 //! A value that is enqueued once and dequeued at most once leaves the queue within a known time interval. These
 //! intervals reveal most violations without a search, and let the search reject a wrong enqueue order early.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+mod contents;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_checker::anomaly::{GARBAGE_READ, LOST_WRITE, NOT_LINEARIZABLE};
 use mettle_checker::history::Outcome;
@@ -14,6 +15,7 @@ use super::Keyed;
 use super::pairs::{Pair, Refusal};
 use super::search::{Contradiction, Explained};
 use super::values::{NIL, Values};
+use contents::Contents;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum QueueOp {
@@ -76,32 +78,27 @@ pub(super) struct Queue;
 
 impl Model for Queue {
     type Op = QueueOp;
-    type State = VecDeque<u64>;
+    type State = Contents;
     type Mismatch = &'static str;
 
     fn initial(&self) -> Self::State {
-        VecDeque::new()
+        Contents::default()
     }
 
     fn step(&self, state: &Self::State, op: &QueueOp) -> Result<Self::State, &'static str> {
         match *op {
-            QueueOp::Enqueue(value) => Ok(state.iter().copied().chain([value]).collect()),
-            QueueOp::Dequeue(result) if result != state.front().copied() => Err("another head"),
-            QueueOp::Dequeue(_) | QueueOp::Take => Ok(state.iter().copied().skip(1).collect()),
+            QueueOp::Enqueue(value) => Ok(state.pushed(value)),
+            QueueOp::Dequeue(result) => state.dequeued(result).ok_or("another head"),
+            QueueOp::Take => Ok(state.popped()),
         }
     }
 
     fn digest(&self, state: &Self::State) -> u128 {
-        let half = |salt: u8| {
-            let mut hasher = DefaultHasher::new();
-            (salt, state).hash(&mut hasher);
-            u128::from(hasher.finish())
-        };
-        half(0) << 64 | half(1)
+        state.digest()
     }
 
-    fn heap_bytes(&self, state: &Self::State) -> usize {
-        state.capacity() * size_of::<u64>()
+    fn heap_bytes(&self, _: &Self::State) -> usize {
+        Contents::STEP_BYTES
     }
 
     fn is_pure(&self, op: &QueueOp) -> bool {
@@ -179,7 +176,7 @@ impl Departures {
     }
 }
 
-impl Lookahead<VecDeque<u64>> for Departures {
+impl Lookahead<Contents> for Departures {
     fn linearize(&mut self, op: usize) {
         if let Some(entry) = self.entry(op) {
             self.waiting.remove(&entry);
@@ -190,12 +187,7 @@ impl Lookahead<VecDeque<u64>> for Departures {
         self.waiting.extend(self.entry(op));
     }
 
-    fn impossible_after(
-        &mut self,
-        _: &VecDeque<u64>,
-        _: &VecDeque<u64>,
-        op: usize,
-    ) -> Option<usize> {
+    fn impossible_after(&mut self, _: &Contents, _: &Contents, op: usize) -> Option<usize> {
         let (_, other) = self.waiting.iter().find(|(_, other)| *other != op)?;
         let (left_by, dequeue) = self.stays[other].dequeue?;
         (left_by < self.stays.get(&op)?.until).then_some(dequeue)

@@ -62,6 +62,17 @@ fn each_model_names_its_anomalies() {
 }
 
 #[test]
+fn a_long_queue_needs_little_memory() {
+    let each = |form: &str| -> String {
+        (0..2_500).map(|value| form.replace('N', &value.to_string())).collect()
+    };
+    for end in [each("; dequeue nil -> N"), format!("; drain nil -> [{}]", each("N "))] {
+        let text = sequential(&format!("dequeue nil{}{end}", each("; enqueue N")));
+        expect_of("long-queue", &text, &["--model", "queue", "--memory", "20"], 0, "legal");
+    }
+}
+
+#[test]
 fn a_register_can_start_at_a_value() {
     let text = sequential("read nil -> 0; write 5; write 0");
     expect_of("initial", &text, &[], 1, "if the register starts at 0, pass --initial 0");
