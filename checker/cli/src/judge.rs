@@ -6,7 +6,8 @@ use mettle_search::append::Append;
 use mettle_search::register::Register;
 
 use crate::import::{Input, Logged, Recording};
-use crate::log::search::{Explained, by_key, report, searched};
+use crate::log::keys::by_key;
+use crate::log::search::{Explained, report, searched};
 use crate::rows;
 
 /// Checks a history.

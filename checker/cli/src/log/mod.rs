@@ -1,9 +1,10 @@
 //! Checks Jepsen-style logs (time-ordered invocations and completions) against a sequential model.
 //!
 //! `pairs` joins each invocation with its completion and extracts the key. Each model has a module that converts the
-//! pairs to its operations and classifies violations. `search` checks each key independently.
+//! pairs to its operations and classifies violations. `search` checks one key, and `keys` all of them.
 
 mod event;
+pub(crate) mod keys;
 mod mutex;
 mod nemesis;
 mod pairs;
@@ -24,9 +25,10 @@ use mettle_search::append::{Append, AppendOp};
 use mettle_search::register::{Register, RegisterOp};
 
 pub(crate) use event::{Event, Kind};
+use keys::by_key;
 pub use nemesis::Nemesis;
 use pairs::{Pair, Paired, Refusal};
-use search::{by_key, searched};
+use search::searched;
 pub use settings::{Fail, Initial, Model, Settings};
 use values::Values;
 

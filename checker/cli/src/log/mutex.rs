@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use mettle_checker::Verdict;
 use mettle_checker::history::Outcome;
+use mettle_search::Call;
 use mettle_search::register::RegisterOp;
-use mettle_search::{Call, Limits};
 
 use super::Keyed;
 use super::pairs::Pair;
-use super::search::{Contradiction, Rows, TWO_HOLDERS, broken};
+use super::search::{Contradiction, Effort, Rows, TWO_HOLDERS, broken};
 
 /// The value of a mutex without a holder.
 pub(super) const FREE: u64 = 0;
@@ -30,7 +30,7 @@ pub(super) fn convert(pairs: &[Pair<'_>]) -> Keyed<RegisterOp> {
         .collect()
 }
 
-pub(super) fn check(calls: &[Call<RegisterOp>], rows: Rows<'_>, _: Limits) -> (Verdict, u64) {
+pub(super) fn check(calls: &[Call<RegisterOp>], rows: Rows<'_>, _: Effort) -> (Verdict, u64) {
     (
         contradiction(calls).map_or(Verdict::Legal, |found| broken(&found, rows, false)),
         calls.len() as u64,
@@ -69,7 +69,7 @@ fn contradiction(calls: &[Call<RegisterOp>]) -> Option<Contradiction> {
 #[cfg(test)]
 mod tests {
     use mettle_search::register::Register;
-    use mettle_search::{Outcome, search};
+    use mettle_search::{Limits, Outcome, search};
 
     use super::*;
 

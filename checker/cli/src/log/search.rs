@@ -1,15 +1,11 @@
-//! Checks each key of a log independently, and builds the message for a violation.
+//! Checks one key of a log, and builds the message for a violation.
 
-use std::collections::BTreeMap;
-
-use mettle_checker::anomaly::{GARBAGE_READ, STALE_READ};
-use mettle_checker::budget::{megabytes, too_much};
+use mettle_checker::anomaly::{GARBAGE_READ, NOT_LINEARIZABLE, STALE_READ};
+use mettle_checker::budget::megabytes;
 use mettle_checker::display::{self, row::Row};
-use mettle_checker::{Check, Figures, LINEARIZABILITY, Options, Report, Verdict, sufficient};
+use mettle_checker::{Check, Figures, LINEARIZABILITY, Report, Verdict, sufficient};
 use mettle_search::shrink::shrink;
 use mettle_search::{Call, Limits, Model, Outcome, SearchResult, Stuck, search};
-
-use super::Logged;
 
 /// The anomaly of a lock that was acquired while it was held.
 pub(super) const TWO_HOLDERS: &str = "two lock holders";
@@ -18,18 +14,22 @@ pub(super) const TWO_HOLDERS: &str = "two lock holders";
 const SHRINK_STEPS: u64 = 2_000_000;
 /// Maximum number of operations cited as evidence; the latest ones are kept.
 const EVIDENCE: usize = 64;
-/// The step limit of each key's first search.
-const FIRST_STEPS: u64 = 20_000;
-/// Estimated bytes per operation for grouping the operations by key.
-const KEYED: usize = 64;
 
 /// Returns the display row of the operation with the given index.
 pub(crate) type Rows<'a> = &'a dyn Fn(usize) -> Row;
 
-/// Checks the operations on one key; returns the verdict and the steps spent.
-pub(crate) trait CheckKey<Op>: Fn(&[Call<Op>], Rows<'_>, Limits) -> (Verdict, u64) {}
+/// How much work the check of one key may do.
+#[derive(Clone, Copy)]
+pub(crate) struct Effort {
+    pub(super) limits: Limits,
+    /// Whether a violation is reduced to its evidence. Otherwise it is only counted.
+    pub(super) shrinks: bool,
+}
 
-impl<Op, F: Fn(&[Call<Op>], Rows<'_>, Limits) -> (Verdict, u64)> CheckKey<Op> for F {}
+/// Checks the operations on one key; returns the verdict and the steps spent.
+pub(crate) trait CheckKey<Op>: Fn(&[Call<Op>], Rows<'_>, Effort) -> (Verdict, u64) {}
+
+impl<Op, F: Fn(&[Call<Op>], Rows<'_>, Effort) -> (Verdict, u64)> CheckKey<Op> for F {}
 
 /// A set of operations (by index) that contradict each other, and the name of the anomaly.
 pub(crate) struct Contradiction {
@@ -66,55 +66,9 @@ pub(crate) fn report(verdict: Verdict, figures: Figures) -> Report {
     Report { verdict: checks[0].verdict.clone(), checks, figures, placed: Vec::new() }
 }
 
-/// Checks all keys in rounds with a growing step limit, so that a key that is hard to decide does not hide an easily
-/// found violation on another key.
-pub(crate) fn by_key<'a, Op: Clone + 'a>(
-    operations: impl Iterator<Item = (&'a str, &'a Logged<Op>)> + Clone,
-    options: &Options,
-    row: impl Fn(&str, &Logged<Op>) -> Row,
-    check: impl CheckKey<Op>,
-) -> (Verdict, u64) {
-    // The operations are copied and grouped by key.
-    let each = 2 * size_of::<(String, Logged<Op>)>() + size_of::<Call<Op>>() + KEYED;
-    let text = |logged: &Logged<Op>| logged.text.as_ref().map_or(0, |text| text.len());
-    let needed = operations.clone().map(|(_, logged)| (each + text(logged)) as u64).sum();
-    let Some(left) = options.memory_bytes.checked_sub(needed) else {
-        return (too_much(needed, options), 0);
-    };
-    let memory_bytes = usize::try_from(left).unwrap_or(usize::MAX);
-    let mut open: BTreeMap<&str, (Vec<_>, Vec<_>)> = BTreeMap::new();
-    for (key, logged) in operations {
-        let (own, calls) = open.entry(key).or_default();
-        own.push(logged);
-        calls.push(logged.call.clone());
-    }
-    let mut limit = if open.len() > 1 { FIRST_STEPS.min(options.steps) } else { options.steps };
-    let mut spent = 0;
-    loop {
-        let mut worst = Verdict::Legal;
-        open.retain(|key, (own, calls)| {
-            if matches!(worst, Verdict::Broken(_)) {
-                return false;
-            }
-            let rows = |place: usize| row(key, own[place]);
-            let (verdict, steps) = check(calls, &rows, Limits { steps: limit, memory_bytes });
-            spent += steps;
-            let is_open = verdict != Verdict::Legal;
-            if is_open {
-                worst = verdict;
-            }
-            is_open
-        });
-        if !matches!(worst, Verdict::Unknown(_)) || limit >= options.steps {
-            return (worst, spent);
-        }
-        limit = limit.saturating_mul(8).min(options.steps);
-    }
-}
-
 /// Checks a key by searching for an order of its operations.
 pub(crate) fn searched<M: Explained>(model: M) -> impl CheckKey<M::Op> {
-    move |calls: &[Call<M::Op>], rows: Rows<'_>, limits: Limits| {
+    move |calls: &[Call<M::Op>], rows: Rows<'_>, Effort { limits, shrinks }: Effort| {
         if let Some(found) = model.evident(calls) {
             return (broken(&found, rows, false), 0);
         }
@@ -122,6 +76,9 @@ pub(crate) fn searched<M: Explained>(model: M) -> impl CheckKey<M::Op> {
         let verdict = match outcome {
             Outcome::Linearizable(_) => Verdict::Legal,
             Outcome::Unknown(stuck) => undecided(&stuck, calls.len(), rows, limits, memory),
+            Outcome::Illegal(_) if !shrinks => {
+                Verdict::broken(LINEARIZABILITY, NOT_LINEARIZABLE.to_owned(), Vec::new())
+            }
             Outcome::Illegal(stuck) => {
                 let limits = Limits { steps: SHRINK_STEPS, ..limits };
                 let core = shrink(&model.starts(calls), calls, &stuck, &limits, M::forget);

@@ -12,11 +12,11 @@ use mettle_checker::anomaly::{
 };
 use mettle_checker::history::Outcome;
 use mettle_checker::{LINEARIZABILITY, Verdict};
-use mettle_search::{Call, Limits};
+use mettle_search::Call;
 
 use super::Keyed;
 use super::pairs::{Pair, Refusal};
-use super::search::{Contradiction, Rows, broken};
+use super::search::{Contradiction, Effort, Rows, broken};
 use super::values::Values;
 
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ pub(super) fn convert(pairs: &[Pair<'_>], values: &mut Values) -> Result<Keyed<S
     Ok(all)
 }
 
-pub(super) fn check(calls: &[Call<SetOp>], rows: Rows<'_>, _: Limits) -> (Verdict, u64) {
+pub(super) fn check(calls: &[Call<SetOp>], rows: Rows<'_>, _: Effort) -> (Verdict, u64) {
     let verdict = match order(calls).and_then(|order| in_real_time(calls, &order)) {
         Ok(()) if calls.iter().all(|call| matches!(call.op, SetOp::Add(_))) => {
             let reason = "no read of the set succeeded, so a lost element would not show; end the test with a read";

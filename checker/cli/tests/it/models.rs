@@ -73,6 +73,22 @@ fn a_long_queue_needs_little_memory() {
 }
 
 #[test]
+fn every_broken_key_is_counted() {
+    let stale =
+        |key: u32| format!("write [{key} 1]; write [{key} 2]; read [{key} nil] -> [{key} 1];");
+    let log = |keys: std::ops::Range<u32>| {
+        sequential(&(keys.map(stale).collect::<String>() + "write [99 1]; read [99 nil] -> [99 1]"))
+    };
+    expect_of("broken-keys", &log(1..2), &[], 1, "; 1 of 2 keys is broken: 1 ");
+    expect_of("broken-keys", &log(1..4), &[], 1, "; 3 of 4 keys are broken: 1, 2, 3 ");
+    expect_of("broken-keys", &log(10..35), &[], 1, "; 25 of 26 keys are broken: 10, 11,");
+    expect_of("broken-keys", &log(10..35), &[], 1, "28, 29 and 5 more");
+    let sets = sequential("add [1 1]; add [2 1]; read [2 nil] -> [2 []]");
+    let both = "1 of 2 keys is broken: 2; 1 of 2 keys is undecided: 1";
+    expect_of("broken-keys", &sets, &["--model", "set"], 1, both);
+}
+
+#[test]
 fn a_register_can_start_at_a_value() {
     let text = sequential("read nil -> 0; write 5; write 0");
     expect_of("initial", &text, &[], 1, "if the register starts at 0, pass --initial 0");
