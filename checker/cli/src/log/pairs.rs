@@ -12,7 +12,7 @@ use super::event::{Event, Kind};
 use crate::edn::Edn;
 
 /// Maximum number of characters shown of a value or a key.
-const SHOWN: usize = 60;
+pub(super) const SHOWN: usize = 60;
 /// The first id assigned to processes with non-numeric names.
 const FIRST_NAMED_PROCESS: u64 = 1_000_000;
 

@@ -10,20 +10,25 @@ use std::sync::Arc;
 use mettle_checker::anomaly::{
     GARBAGE_READ, LOST_WRITE, REORDERED_WRITES, SPLIT_BRAIN, STALE_READ,
 };
+use mettle_checker::display::{abridged, who};
 use mettle_checker::history::Outcome;
 use mettle_checker::{LINEARIZABILITY, Verdict};
 use mettle_search::Call;
 
 use super::Keyed;
-use super::pairs::{Pair, Refusal};
+use super::pairs::{Pair, Refusal, SHOWN};
 use super::search::{Contradiction, Effort, Rows, broken};
 use super::values::Values;
 
 #[derive(Clone, Debug)]
 pub(crate) enum SetOp {
     Add(u64),
-    /// A read and the elements it returned, sorted and deduplicated.
-    Read(Arc<[u64]>),
+    Read {
+        /// The elements that it returned, sorted and deduplicated.
+        elements: Arc<[u64]>,
+        /// An element that it returned more than once, as EDN.
+        duplicate: Option<Arc<str>>,
+    },
 }
 
 pub(super) fn convert(pairs: &[Pair<'_>], values: &mut Values) -> Result<Keyed<SetOp>, Refusal> {
@@ -42,8 +47,10 @@ pub(super) fn convert(pairs: &[Pair<'_>], values: &mut Values) -> Result<Keyed<S
                 let mut read: Vec<u64> =
                     read.iter().map(|element| values.number(element)).collect();
                 read.sort_unstable();
+                let duplicate = read.windows(2).find(|both| both[0] == both[1]);
+                let duplicate = duplicate.map(|both| values.name(both[0]).into());
                 read.dedup();
-                all.push(pair.keyed(SetOp::Read(read.into())));
+                all.push(pair.keyed(SetOp::Read { elements: read.into(), duplicate }));
             }
             _ => {}
         }
@@ -57,10 +64,21 @@ pub(super) fn check(calls: &[Call<SetOp>], rows: Rows<'_>, _: Effort) -> (Verdic
             let reason = "no read of the set succeeded, so a lost element would not show; end the test with a read";
             Verdict::unknown(LINEARIZABILITY, reason.to_owned(), vec![rows(0).id])
         }
-        Ok(()) => Verdict::Legal,
+        Ok(()) => duplicate(calls, rows).unwrap_or(Verdict::Legal),
         Err(found) => broken(&found, rows, false),
     };
     (verdict, calls.len() as u64)
+}
+
+/// Returns the violation of the first read that returned an element more than once.
+fn duplicate(calls: &[Call<SetOp>], rows: Rows<'_>) -> Option<Verdict> {
+    calls.iter().enumerate().find_map(|(op, call)| {
+        let SetOp::Read { duplicate: Some(element), .. } = &call.op else { return None };
+        let (read, element) = (rows(op), abridged(element, SHOWN));
+        let (ask, who) = (read.ask, who(read.process));
+        let reason = format!("duplicate element: {ask} by {who} returned {element} more than once");
+        Some(Verdict::broken(LINEARIZABILITY, reason, vec![read.id]))
+    })
 }
 
 /// One entry of the order: a read, or the first add of an element. If the element was added several times, the first
@@ -81,7 +99,7 @@ fn order(calls: &[Call<SetOp>]) -> Result<Vec<Step>, Contradiction> {
     let mut reads: Vec<(&[u64], usize)> = Vec::new();
     for (op, call) in calls.iter().enumerate() {
         match &call.op {
-            SetOp::Read(read) => reads.push((read, op)),
+            SetOp::Read { elements, .. } => reads.push((elements, op)),
             SetOp::Add(element) => {
                 let first = Step { rank: usize::MAX, called: op, returned: None, shown_by: None };
                 let add = adds.entry(*element).or_insert(first);
@@ -135,7 +153,7 @@ fn in_real_time(calls: &[Call<SetOp>], order: &[Step]) -> Result<(), Contradicti
                 continue;
             }
             let (anomaly, ops) = match (late.shown_by, &calls[early].op) {
-                (Some(_), SetOp::Read(_)) => (GARBAGE_READ, vec![early]),
+                (Some(_), SetOp::Read { .. }) => (GARBAGE_READ, vec![early]),
                 (Some(read), SetOp::Add(_)) => (REORDERED_WRITES, vec![early, late.called, read]),
                 (None, SetOp::Add(_)) if step.shown_by.is_none() => {
                     (LOST_WRITE, vec![early, late.called])

@@ -29,6 +29,9 @@ impl Values {
 
     /// Formats the value with id `number` as EDN.
     pub(super) fn name(&self, number: u64) -> String {
+        if number == NIL {
+            return Edn::Nil.to_string();
+        }
         let found = self.0.iter().find(|(_, known)| **known == number);
         found.map_or_else(|| (number as i64).to_string(), |(value, _)| value.to_string())
     }
