@@ -8,7 +8,7 @@ use mettle_checker::build::Build;
 use mettle_checker::changes::{Changes, changes};
 use mettle_checker::display::row::{Row, each_of};
 use mettle_checker::history::History;
-use mettle_checker::{Examination, Report, Skipped, Verdict};
+use mettle_checker::{Examination, Figures, Report, Skipped, Verdict};
 use mettle_page::scene::{Scene, Stage};
 use mettle_page::{Fault, Finding, Meanwhile, Page};
 
@@ -35,25 +35,26 @@ pub fn of_examination(
 ) -> Result<String, u64> {
     let Examination { report, skipped, .. } = examination;
     let count = recording.len();
-    let (history, nemesis, rows) = match recording {
+    let subject = Subject { file, command, history: None, nemesis: &[], times: None, skipped };
+    let (subject, rows) = match recording {
         Recording::Etcd { history, .. } => {
             let rows = each_of(history, &report.placed);
             (
-                Some(history),
-                &[][..],
+                Subject { history: Some(history), ..subject },
                 rows_within(rows, count, held_by_history(history), memory_bytes)?,
             )
         }
         Recording::Log(log) => {
-            let rows = log.rows().iter().cloned();
-            (
-                None,
-                &log.nemesis[..],
-                rows_within(rows, count, held_by_log(log.rows()), memory_bytes)?,
-            )
+            let subject = Subject { nemesis: &log.nemesis, times: log.times.as_deref(), ..subject };
+            let rows = log.rows().iter().map(|row| Row {
+                call: subject.time(row.call),
+                returned: row.returned.map(|at| subject.time(at)),
+                ..row.clone()
+            });
+            (subject, rows_within(rows, count, held_by_log(log.rows()), memory_bytes)?)
         }
     };
-    Ok(made(&Subject { file, command, history, nemesis, skipped }, report, rows))
+    Ok(made(&subject, report, rows))
 }
 
 /// Like [`of_recording`], but for an [`Input`].
@@ -62,28 +63,45 @@ pub fn page(file: &str, input: &Input, report: &Report, memory_bytes: u64) -> Re
     let history = if let Input::KeySpace(history) = input { Some(history) } else { None };
     let command = &format!("mettle-check {file}");
     Ok(made(
-        &Subject { file, command, history, nemesis: &[], skipped: &Skipped::default() },
+        &Subject {
+            file,
+            command,
+            history,
+            nemesis: &[],
+            times: None,
+            skipped: &Skipped::default(),
+        },
         report,
         rows,
     ))
 }
 
 /// What a page shows besides the rows and the report.
+#[derive(Clone, Copy)]
 struct Subject<'a> {
     file: &'a str,
     command: &'a str,
     /// The etcd history; `None` for a Jepsen-style log.
     history: Option<&'a History>,
     nemesis: &'a [Nemesis],
+    /// The time of each position in a Jepsen-style log, if it has times (ns).
+    times: Option<&'a [u64]>,
     skipped: &'a Skipped,
 }
 
+impl Subject<'_> {
+    /// Converts a position in a Jepsen-style log to the unit of the page's axis.
+    fn time(&self, position: u64) -> u64 {
+        self.times.map_or(position, |times| times[position as usize])
+    }
+}
+
 fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
-    let Subject { file, command, history, nemesis, skipped } = *subject;
+    let Subject { file, command, history, nemesis, times, skipped } = *subject;
     let (word, checker, reason, evidence, revision) = parts(&report.verdict);
-    let counted = history.is_none();
-    let base =
-        rows.iter().map(|row| row.call).chain(nemesis.iter().map(|it| it.start)).min().unwrap_or(0);
+    let counted = history.is_none() && times.is_none();
+    let starts = nemesis.iter().map(|it| subject.time(it.start));
+    let base = rows.iter().map(|row| row.call).chain(starts).min().unwrap_or(0);
     let broken = matches!(report.verdict, Verdict::Broken(_));
     let violation = if broken { when(&rows, evidence, base) } else { None };
     let changes = history.map_or_else(Changes::default, |history| changes(history, &report.placed));
@@ -98,18 +116,8 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
         }
     }
     let figures = &report.figures;
-    let mut numbers = vec![];
-    let mut number = |name: &str, value: u64, small: &str| {
-        if value > 0 {
-            numbers.push((name.to_owned(), value.to_string(), small.to_owned()));
-        }
-    };
-    number("revisions replayed", figures.revisions.unsigned_abs(), "");
-    number("unknown writes that took effect", figures.placed, "");
-    number("watchers", figures.watchers, "");
-    number("watch events", figures.events, "");
-    number("checker steps", figures.steps, "");
-    let end = nemesis.iter().map(|it| it.end.unwrap_or(it.start)).max().unwrap_or(0);
+    let mut numbers = numbers(figures);
+    let end = nemesis.iter().map(|it| subject.time(it.end.unwrap_or(it.start))).max().unwrap_or(0);
     let (marked, changes) = (evidence, Some(&changes));
     let mut scene =
         Scene::new(rows, Stage { base: Some(base), end, counted, marked, changes, deadline: 0 });
@@ -128,21 +136,41 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
         verdict: word,
         checker,
         repro: command.to_owned(),
-        faults: (1..).zip(nemesis).map(|(id, it)| fault(id, it, base)).collect(),
+        faults: (1..)
+            .zip(nemesis)
+            .map(|(id, it)| fault(id, it, |at| subject.time(at) - base))
+            .collect(),
         figures: numbers,
         operations: [figures.ok, figures.fail, figures.unknown],
         findings,
         violation,
         revision,
         scene,
-        run: serde_json::json!({ "not_checked": skipped.lines().collect::<Vec<_>>(), "excused": mettle_excuses::listed(skipped.excuses()) }),
+        run: serde_json::json!({
+            "not_checked": skipped.lines().collect::<Vec<_>>(),
+            "excused": mettle_excuses::listed(skipped.excuses()),
+            "is_jepsen": history.is_none(),
+        }),
     };
     page.render()
 }
 
-fn fault(id: u32, nemesis: &Nemesis, base: u64) -> Fault<'_> {
+/// Returns the figures that are not zero, as (label, value, small print).
+fn numbers(figures: &Figures) -> Vec<(String, String, String)> {
+    let all = [
+        ("revisions replayed", figures.revisions.unsigned_abs()),
+        ("unknown writes that took effect", figures.placed),
+        ("watchers", figures.watchers),
+        ("watch events", figures.events),
+        ("checker steps", figures.steps),
+    ];
+    let shown = all.into_iter().filter(|(_, value)| *value > 0);
+    shown.map(|(name, value)| (name.to_owned(), value.to_string(), String::new())).collect()
+}
+
+fn fault(id: u32, nemesis: &Nemesis, time: impl Fn(u64) -> u64) -> Fault<'_> {
     let (name, target, family) = (&nemesis.name[..], &nemesis.value[..], nemesis.family());
-    let (start, end) = (nemesis.start - base, nemesis.end.map(|end| end - base));
+    let (start, end) = (time(nemesis.start), nemesis.end.map(time));
     Fault { id, name, family, meanwhile: Meanwhile::Running, target, start, end }
 }
 

@@ -87,8 +87,8 @@ pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
 
 /// Converts an operation, which is either a map or a vector `[process type f value]`.
 fn event(operation: Edn, line: u64) -> Result<Event, &'static str> {
-    const NAMES: [&str; 6] = ["process", "type", "f", "value", "error", "key"];
-    let mut fields: [Edn; 6] = Default::default();
+    const NAMES: [&str; 7] = ["process", "type", "f", "value", "error", "key", "time"];
+    let mut fields: [Edn; 7] = Default::default();
     match operation {
         Edn::Map(map) => {
             for (name, content) in map {
@@ -101,7 +101,7 @@ fn event(operation: Edn, line: u64) -> Result<Event, &'static str> {
         Edn::List(list) => fields.iter_mut().zip(list).take(5).for_each(|(to, it)| *to = it),
         _ => {}
     }
-    let [process, kind, name, value, error, key] = fields;
+    let [process, kind, name, value, error, key, time] = fields;
     if process == Edn::Nil {
         return Err(":process is missing");
     }
@@ -112,5 +112,6 @@ fn event(operation: Edn, line: u64) -> Result<Event, &'static str> {
         other => other.to_string().into(),
     };
     let error = (error != Edn::Nil).then(|| error.to_string());
-    Ok(Event::new(line, process, kind, name, value).with_key(key).with_error(error.as_deref()))
+    let event = Event::new(line, process, kind, name, value).with_key(key).with_time(&time);
+    Ok(event.with_error(error.as_deref()))
 }

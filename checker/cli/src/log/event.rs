@@ -16,13 +16,15 @@ pub(crate) struct Event {
     pub(super) value: Edn,
     /// `:key`, as porcupine writes it.
     pub(super) key: Option<Box<str>>,
+    /// `:time`, in nanoseconds.
+    pub(super) time: Option<u64>,
     /// Whether the entry reports an error other than a failed comparison.
     pub(super) has_other_error: bool,
 }
 
 impl Event {
     pub(crate) fn new(line: u64, process: Edn, kind: Kind, name: Box<str>, value: Edn) -> Event {
-        Event { line, process, kind, name, value, key: None, has_other_error: false }
+        Event { line, process, kind, name, value, key: None, time: None, has_other_error: false }
     }
 
     /// Numbers the events by position if some share a line, because evidence identifies them by that number.
@@ -40,6 +42,11 @@ impl Event {
             other => Some(other.to_string().into()),
         };
         Event { key, ..self }
+    }
+
+    pub(crate) fn with_time(self, time: &Edn) -> Event {
+        let time = if let Edn::Number(ns) = time { u64::try_from(*ns).ok() } else { None };
+        Event { time, ..self }
     }
 
     pub(crate) fn with_error(self, error: Option<&str>) -> Event {

@@ -14,6 +14,7 @@ pub(crate) mod search;
 mod set;
 mod settings;
 mod strings;
+mod times;
 mod values;
 mod versioned;
 
@@ -72,6 +73,8 @@ pub struct Log {
     pub not_checked: Skipped,
     pub(crate) operations: Operations,
     pub(crate) is_keyed: bool,
+    /// The time of each position in the log, if its entries have times (ns).
+    pub(crate) times: Option<Vec<u64>>,
     /// The display rows of all operations, including failed ones, in call order.
     rows: Vec<Row>,
     /// The register's values, for suggesting `--initial`. `None` if that option was given or does not apply.
@@ -113,6 +116,7 @@ impl Log {
             not_checked: Skipped::of_drains(drains.count()),
             operations,
             is_keyed,
+            times: times::of(events),
             rows: pairs.iter().map(Pair::row).collect(),
             may_start_otherwise: (is_register && settings.initial.is_none()).then_some(values),
         })

@@ -122,6 +122,30 @@ fn the_nemesis_is_drawn() {
 }
 
 #[test]
+fn the_page_shows_times_if_all_operations_have_them_on_one_clock() {
+    let page = |times: [&str; 4]| {
+        let events =
+            edn("0 invoke write 1; :nemesis info kill :one; 0 ok write 1; 0 invoke read nil");
+        let timed = events
+            .lines()
+            .zip(times)
+            .map(|(line, ns)| line.replace('}', &format!(" :time {ns}}}")));
+        let directory = directory("times", &[("history.edn", &Vec::from_iter(timed).join("\n"))]);
+        let page = directory.join("page.html");
+        expect(&directory, &["--html", page.to_str().expect("UTF-8")], 0, "legal");
+        std::fs::read_to_string(page).expect("test file I/O succeeds")
+    };
+    let timed = page(["1000", "3000", "8000", "7990"]);
+    for part in [r#""counted":false"#, r#""call":[0,7000],"took":[7000,-1]"#, r#""start":2000"#] {
+        assert!(timed.contains(part), "{part}");
+    }
+    assert!(page(["1000", "nil", "8000", "9000"]).contains(r#""counted":false"#));
+    for times in [["1", "2", "nil", "4"], ["5000000000", "2", "3", "4"], ["0", "0", "0", "0"]] {
+        assert!(page(times).contains(r#""counted":true"#), "{times:?}");
+    }
+}
+
+#[test]
 fn control_characters_stay_text() {
     let text = "{:process 0, :type :invoke, :f :get, :key \"\u{1b}[2J\u{202e}\"}\n\
                 {:process 0, :type :ok, :f :get, :key \"\u{1b}[2J\u{202e}\", :value \"\u{9b}\"}";

@@ -298,7 +298,7 @@ function drawRecord(record, row) {
   }
   if (right - left > 46 && row.h > 12) {
     const words = record.out === 2 && record.rev !== null ? `${record.ask} → ${record.rev}`
-      : RUN.counted && record.kind === 0 ? `${record.ask} ${record.told}` : record.ask;
+      : run.is_jepsen && record.kind === 0 ? `${record.ask} ${record.told}` : record.ask;
     const dark = record.out === 0 && record.kind !== 0;
     if (record.out === 2) {
       const width = Math.min(pen.measureText(words).width + 8, right - Math.max(left, GUTTER) - 6);

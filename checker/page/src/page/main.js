@@ -7,7 +7,7 @@ function toViolation() {
   }
   // Focus on the end of the evidence, where the violation is. A watch creation may be much earlier.
   const ends = evidence.map((record) => record.ret ?? record.call), last = Math.max(...ends);
-  const whole = RUN.counted || axis !== "time" || last - Math.min(...evidence.map((record) => record.call)) < 10 * SECOND;
+  const whole = run.is_jepsen || axis !== "time" || last - Math.min(...evidence.map((record) => record.call)) < 10 * SECOND;
   const operations = evidence.filter((record) => record.op !== CREATE);
   const near = whole && operations.length === evidence.length ? evidence
     : operations.filter((record, at) => whole || last - (record.ret ?? record.call) < 2 * SECOND);

@@ -3,7 +3,7 @@ const RUN = JSON.parse(document.getElementById("run").textContent);
 /** Data about a simulator run. The defaults apply to a standalone history. */
 const run = { leaders: [], roles: [], progress: [], courses: {}, stops: [], probes: {}, traffic_end_ns: null, log: "",
   messages: { sent: [], words: [], whole: [] }, guarantees: [], commands: {}, annotations: [], ids: {}, notes: [], not_checked: [],
-  proxy: false, ...RUN.run };
+  proxy: false, is_jepsen: false, ...RUN.run };
 /** Results that the `why` and `shrink` commands added to the page later. */
 const [WHY, SHRUNK] = ["why", "shrunk"].map((id) => JSON.parse(document.getElementById(id).textContent));
 for (const result of [WHY, SHRUNK]) if (result) result.checker = run.ids[result.checker] ?? result.checker;
@@ -63,7 +63,7 @@ const evidence = [...new Set(RUN.findings[0]?.records ?? [])].map((id) => byId.g
 [...evidence].sort((a, b) => a.call - b.call).forEach((record, at) => { record.mark = at + 1; });
 
 const faults = RUN.faults.map((fault) => ({ ...fault, instant: fault.end === fault.start, end: fault.end ?? RUN.end,
-  words: fault.name.replaceAll("_", " ") + (fault.family || RUN.counted ? "" : " (unknown fault type)") }))
+  words: fault.name.replaceAll("_", " ") + (fault.family || run.is_jepsen ? "" : " (unknown fault type)") }))
   .sort((a, b) => a.start - b.start);
 const annotations = run.annotations.map(({ from_ns: start, to_ns: end, ...note }) => ({ ...note, start, end: Math.max(start, Math.min(end, RUN.end)) }))
   .sort((a, b) => a.start - b.start);

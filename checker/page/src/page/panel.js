@@ -134,7 +134,7 @@ function evidenceRow(record, mark, all) {
     hold(record);
     // Do not zoom out to include watch creations, which may be much earlier.
     focus(all.filter((other) => other === record || (other.op !== CREATE
-      && (axis === "revision" || RUN.counted || Math.abs(other.call - record.call) < 2 * SECOND))));
+      && (axis === "revision" || run.is_jepsen || Math.abs(other.call - record.call) < 2 * SECOND))));
     canvas.scrollIntoView({ block: "nearest", behavior: "smooth" });
   });
   return row;
@@ -153,7 +153,7 @@ function fillTools() {
   const kinds = new Set(records.map((record) => record.kind));
   el("group").hidden = !RUN.members;
   el("axis").hidden = !records.some((record) => record.rev !== null);
-  KINDS.forEach((name, at) => kinds.has(at) && kinds.size > 1 && !RUN.counted && chip(el("kinds"), name, null, filter.kinds, at));
+  KINDS.forEach((name, at) => kinds.has(at) && kinds.size > 1 && !run.is_jepsen && chip(el("kinds"), name, null, filter.kinds, at));
   OUTCOMES.forEach((name, at) => chip(el("outcomes"), name, name, filter.outcomes, at));
   el("first").hidden = RUN.violation === null && !evidence.length;
   if (found.length > 1) el("first").title = `Shortcut: v. Steps through ${found.length} findings in time order`;
@@ -187,7 +187,7 @@ function describe(record) {
   return [make("b", { textContent: record.ask }),
     make("div", { textContent: `${OUTCOMES[record.out]} — ${say(record)}` }), ...diff(record),
     make("div", { className: "dim", textContent:
-      `${RUN.counted ? "line " : "#"}${record.id} · ${who(record)} · ${clock(record.call, SECOND / 1e6)}${length && " · " + length}` })];
+      `${run.is_jepsen ? "line " : "#"}${record.id} · ${who(record)} · ${clock(record.call, SECOND / 1e6)}${length && " · " + length}` })];
 }
 function describeMember({ member, time }) {
   const now = member.was.findLast((now) => now.at <= time && time <= now.end);
@@ -252,7 +252,7 @@ function hold(record) {
       return button;
     };
     detail.replaceChildren(
-      make("h3", {}, RUN.counted ? `line ${record.id}` : `#${record.id} ${OP_NAMES[record.op]}`, close),
+      make("h3", {}, run.is_jepsen ? `line ${record.id}` : `#${record.id} ${OP_NAMES[record.op]}`, close),
       make("div", { className: "block mono", textContent: record.ask }),
       make("div", { className: "block mono", textContent: say(record) }), ...diff(record), list,
       make("nav", {}, move(-1, "← previous", "p"), move(1, "next →", "n")));
