@@ -40,6 +40,7 @@ pub(crate) enum Skip {
     LeaseLiveness,
     WatchLiveness,
     DrainOrder,
+    UnreadWrite,
     AmbiguousWriter,
 }
 
@@ -63,6 +64,7 @@ const TEXTS: [(&str, &str); Skip::AmbiguousWriter as usize + 1] = [
     ("lease_liveness", "whether leases with unknown grants or renewals expire in time"),
     ("watch_liveness", "final delivery to open watchers without a fault-free period"),
     ("drain_order", "the order of the elements within a drain"),
+    ("unread_write", "acknowledged writes whose loss no later read would have shown"),
     ("ambiguous_writer", "which write or expiry made a revision, where several fit"),
 ];
 
@@ -76,6 +78,13 @@ impl Skipped {
         let mut skipped = Skipped::default();
         skipped.add(Skip::DrainOrder, count);
         skipped
+    }
+
+    /// Adds acknowledged writes whose loss no later read would have shown.
+    #[must_use]
+    pub fn with_unread_writes(mut self, count: usize) -> Self {
+        self.add(Skip::UnreadWrite, count);
+        self
     }
 
     /// Returns each name with its count, which is never 0.

@@ -15,6 +15,7 @@ mod set;
 mod settings;
 mod strings;
 mod times;
+mod unread;
 mod values;
 mod versioned;
 
@@ -58,6 +59,18 @@ pub(crate) enum Operations {
     Strings(Keyed<AppendOp>),
     Set(Keyed<set::SetOp>),
     Queue(Keyed<queue::QueueOp>),
+}
+
+impl Operations {
+    fn unread_writes(&self) -> usize {
+        match self {
+            Operations::Register(all, _) => unread::writes(all),
+            Operations::Versioned(all) => unread::writes(all),
+            Operations::Strings(all) => unread::writes(all),
+            Operations::Set(all) => unread::writes(all),
+            Operations::Queue(all) => unread::enqueues(all),
+        }
+    }
 }
 
 /// A parsed Jepsen-style log.
@@ -113,7 +126,8 @@ impl Log {
             model,
             nemesis: nemesis::faults(events),
             skipped,
-            not_checked: Skipped::of_drains(drains.count()),
+            not_checked: Skipped::of_drains(drains.count())
+                .with_unread_writes(operations.unread_writes()),
             operations,
             is_keyed,
             times: times::of(events),

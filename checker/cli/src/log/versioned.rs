@@ -15,6 +15,7 @@ use mettle_search::{Call, Lookahead, Model};
 use super::Keyed;
 use super::pairs::{Pair, Refusal};
 use super::search::{Contradiction, Explained};
+use super::unread::Role;
 use super::values::{NIL, Values};
 use crate::edn::Edn;
 
@@ -66,6 +67,16 @@ impl Access {
     /// Returns the position in the order, derived from the version: a write precedes the reads of its version.
     fn rank(&self) -> Option<u64> {
         Some(2 * self.version? + u64::from(self.writes.is_none()))
+    }
+}
+
+impl Role for Access {
+    fn reads(&self) -> bool {
+        self.needs.is_some() || self.version.is_some()
+    }
+
+    fn writes(&self) -> bool {
+        self.writes.is_some()
     }
 }
 

@@ -92,6 +92,31 @@ fn every_broken_key_is_counted() {
 }
 
 #[test]
+fn writes_that_nothing_read_later_are_counted() {
+    let failed_read = edn("1 invoke read nil; 1 fail read nil; 1 invoke read nil; 1 info read nil");
+    let concurrent = edn("1 invoke read nil; 0 invoke add 1; 0 ok add 1; 1 ok read []");
+    for (model, text, count) in [
+        ("register", sequential("write 1; write 2; read nil -> 2"), 0),
+        ("register", sequential("write 1; write 2") + &failed_read, 2),
+        ("register", sequential("write [1 1]; write [2 1]; read [2 nil] -> [2 1]"), 1),
+        ("cas-register", sequential("write 1; cas [1 2]"), 1),
+        ("cas-register", sequential("write [nil 3] -> [1 3]; write [nil 4] -> [2 4]"), 1),
+        ("kv", sequential("get [0 nil]; put [0 \"a\"]; append [0 \"b\"]"), 2),
+        ("set", sequential("read nil -> []; add 1; add 2") + &failed_read, 2),
+        ("set", concurrent, 1),
+        ("set", sequential("add 1; read nil -> [1]"), 0),
+        ("mutex", sequential("acquire nil; release nil"), 1),
+        ("queue", sequential("enqueue 1; enqueue 1; enqueue 2; dequeue nil -> 1"), 2),
+        ("queue", sequential("enqueue 1; dequeue nil -> 1"), 0),
+    ] {
+        let counts = if count > 0 { format!(r#""unread_write":{count}"#) } else { String::new() };
+        let json = format!(r#""not_checked":{{{counts}}}"#);
+        expect_of("unread", &text, &["--model", model, "--json"], 0, &json);
+    }
+    expect_of("unread", &sequential("write 1"), &[], 0, "not checked: acknowledged writes");
+}
+
+#[test]
 fn a_register_can_start_at_a_value() {
     let text = sequential("read nil -> 0; write 5; write 0");
     expect_of("initial", &text, &[], 1, "if the register starts at 0, pass --initial 0");
