@@ -173,7 +173,8 @@ impl CheckInputs<'_> {
         }
         let above = if let Some(placement) = &ordered.placement {
             figures.revisions = placement.store.revision();
-            figures.placed = placement.placed.len() as u64;
+            figures.placed =
+                placement.placed.iter().filter(|it| !ops.is_expiry(it.1)).count() as u64;
             above(ops, self.case.streams, &ordered, i64::MAX, self.settings)
         } else {
             unplaced(self.case.streams)

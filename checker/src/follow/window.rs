@@ -164,7 +164,8 @@ impl Window<'_> {
         let unplaced =
             ordered.unplaced.iter().map(|(place, bounds)| (ops.record(*place).id, *bounds));
         let unplaced = unplaced.filter(|(_, bounds)| ends_by(*bounds, firm)).collect();
-        let placed = placement.placed.iter().filter(|placed| placed.0 <= firm).count() as u64;
+        let placed = placement.placed.iter().filter(|it| it.0 <= firm && !ops.is_expiry(it.1));
+        let placed = placed.count() as u64;
         let dropped = judged.ambiguities.len() - ops.ambiguities.len();
         let timelines = ordered.leases.zip(ops.timelines).map(|(leases, scope)| TimelineUpdate {
             clock: leases.clock,

@@ -146,6 +146,11 @@ impl<'a> Ops<'a> {
         self.skipped.borrow_mut().insert((record.id, skip));
     }
 
+    /// Returns whether `place` is a lease expiry, which no client requested.
+    pub(crate) fn is_expiry(&self, place: u32) -> bool {
+        place as usize >= self.records.len()
+    }
+
     pub(crate) fn record(&self, place: u32) -> &'a Record {
         let place = place as usize;
         self.records.get(place).unwrap_or_else(|| &self.ends[place - self.records.len()])
