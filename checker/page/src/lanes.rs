@@ -1,6 +1,8 @@
 //! Assigns processes to timeline lanes. A client keeps its lane when an unknown outcome gives it a new process id.
+//! If there are many lanes, short-lived clients share them.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use serde::Serialize;
 
@@ -8,11 +10,14 @@ use mettle_checker::display::row::Row;
 use mettle_checker::display::who;
 use mettle_checker::history::{Op, Outcome};
 
+/// Up to this many clients, each has its own lane.
+const OWN_LANES_MAX: usize = 12;
+
 /// One horizontal lane of the timeline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Lane {
     /// The label, which lists the lane's processes in order: `c1`, `c2 c9`, or `c2 … c31` if there are more. A process
-    /// that only compacts is labelled `c2 compacts`.
+    /// that only compacts is labelled `c2 compacts`, and a shared lane `14 clients`.
     pub name: String,
     /// Whether the lane contains only watch streams.
     pub watch: bool,
@@ -35,57 +40,98 @@ struct Process {
     last_ns: u64,
     /// Estimated time at which the client gave up and continued as a new process (ns).
     ended_ns: Option<u64>,
+    /// Whether its last watch stream is still open at the end of the history.
+    is_watching: bool,
+}
+
+/// The processes of one lane.
+struct Group {
+    kind: Kind,
+    processes: Vec<u64>,
+    /// The number of clients that these processes stand for.
+    clients: usize,
+    from_ns: u64,
+    until_ns: u64,
 }
 
 /// Returns the lanes, clients first, and each process's lane index. `deadline_ns` is the clients' request timeout.
-///
-/// A history does not record which process succeeds which, so a new process takes the lane whose estimated end is
-/// closest to its start.
 pub fn assign(rows: &[Row], deadline_ns: u64) -> (Vec<Lane>, BTreeMap<u64, usize>) {
-    let mut lanes: Vec<(Kind, Vec<u64>)> = Vec::new();
-    // Lanes whose process has ended: (time of the last record, estimated end, lane index).
-    let mut free: Vec<(u64, u64, usize)> = Vec::new();
+    let mut groups = clients(processes(rows, deadline_ns));
+    if groups.len() > OWN_LANES_MAX {
+        groups = shared(groups);
+    }
+    groups.sort_by_key(|group| (group.kind, group.clients > 1, group.processes[0]));
     let mut of = BTreeMap::new();
-    for process in processes(rows, deadline_ns) {
+    for (lane, group) in groups.iter().enumerate() {
+        of.extend(group.processes.iter().map(|process| (*process, lane)));
+    }
+    let lane = |Group { kind, processes, clients, .. }| {
+        let name = match (kind, clients) {
+            (Kind::Watcher, 2..) => format!("{clients} watchers"),
+            (_, 2..) => format!("{clients} clients"),
+            (Kind::Compactor, _) if processes.len() == 1 => named(&processes) + " compacts",
+            _ => named(&processes),
+        };
+        Lane { name, watch: kind == Kind::Watcher, processes }
+    };
+    (groups.into_iter().map(lane).collect(), of)
+}
+
+/// Returns one group per client, sorted by kind and then by start time.
+///
+/// A history does not record which process succeeds which, so a new process continues the client whose estimated end
+/// is closest to its start.
+fn clients(processes: Vec<Process>) -> Vec<Group> {
+    let mut groups: Vec<Group> = Vec::new();
+    // Clients whose process has ended: (time of the last record, estimated end, index in `groups`).
+    let mut free: Vec<(u64, u64, usize)> = Vec::new();
+    for Process { number, kind, first_ns, last_ns, ended_ns, is_watching } in processes {
         let fitting = free
             .iter()
             .enumerate()
-            .filter(|(_, (last_ns, _, lane))| {
-                *last_ns < process.first_ns && lanes[*lane].0 == process.kind
-            })
-            .min_by_key(|(_, (_, ended_ns, _))| ended_ns.abs_diff(process.first_ns))
+            .filter(|(_, (last_ns, _, group))| *last_ns < first_ns && groups[*group].kind == kind)
+            .min_by_key(|(_, (_, ended_ns, _))| ended_ns.abs_diff(first_ns))
             .map(|(at, _)| at);
-        let lane = fitting.map_or_else(
-            || {
-                lanes.push((process.kind, Vec::new()));
-                lanes.len() - 1
-            },
-            |at| free.swap_remove(at).2,
-        );
-        lanes[lane].1.push(process.number);
-        of.insert(process.number, lane);
-        if let Some(ended_ns) = process.ended_ns {
-            free.push((process.last_ns, ended_ns, lane));
+        let index = fitting.map_or(groups.len(), |at| free.swap_remove(at).2);
+        if index == groups.len() {
+            let (from_ns, until_ns) = (first_ns, last_ns);
+            groups.push(Group { kind, processes: Vec::new(), clients: 1, from_ns, until_ns });
+        }
+        let group = &mut groups[index];
+        group.processes.push(number);
+        let is_open = kind == Kind::Watcher && is_watching;
+        group.until_ns = if is_open { u64::MAX } else { last_ns.max(ended_ns.unwrap_or(0)) };
+        free.extend(ended_ns.map(|ended_ns| (last_ns, ended_ns, index)));
+    }
+    groups
+}
+
+/// Packs the clients that lived for less than half of the history into as few groups as possible.
+fn shared(clients: Vec<Group>) -> Vec<Group> {
+    let length = |group: &Group| group.until_ns - group.from_ns;
+    let times =
+        || clients.iter().flat_map(|it| [it.from_ns, it.until_ns]).filter(|ns| *ns < u64::MAX);
+    let whole = times().max().unwrap_or(0) - times().min().unwrap_or(0);
+    let mut groups: Vec<Group> = Vec::new();
+    // The shared groups of each kind, as (end, index in `groups`), with the one that ends first on top.
+    let mut open: BTreeMap<Kind, BinaryHeap<Reverse<(u64, usize)>>> = BTreeMap::new();
+    for client in clients {
+        let open = open.entry(client.kind).or_default();
+        match open.peek().copied() {
+            _ if length(&client) > whole / 2 => groups.push(client),
+            Some(Reverse((until_ns, index))) if until_ns < client.from_ns => {
+                open.pop();
+                open.push(Reverse((client.until_ns, index)));
+                groups[index].processes.extend(client.processes);
+                groups[index].clients += 1;
+            }
+            _ => {
+                open.push(Reverse((client.until_ns, groups.len())));
+                groups.push(client);
+            }
         }
     }
-    let mut order: Vec<usize> = (0..lanes.len()).collect();
-    order.sort_by_key(|lane| (lanes[*lane].0, lanes[*lane].1[0]));
-    let mut places = vec![0; lanes.len()];
-    for (place, lane) in order.iter().enumerate() {
-        places[*lane] = place;
-    }
-    for lane in of.values_mut() {
-        *lane = places[*lane];
-    }
-    let lane = |at: usize| {
-        let (kind, processes) = &lanes[at];
-        let (mut name, processes) = (named(processes), processes.clone());
-        if *kind == Kind::Compactor && processes.len() == 1 {
-            name += " compacts";
-        }
-        Lane { name, watch: *kind == Kind::Watcher, processes }
-    };
-    (order.into_iter().map(lane).collect(), of)
+    groups
 }
 
 /// Returns the processes, sorted by kind and then by start time.
@@ -103,10 +149,16 @@ fn processes(rows: &[Row], deadline_ns: u64) -> Vec<Process> {
             first_ns: row.call,
             last_ns: row.call,
             ended_ns: None,
+            is_watching: false,
         });
         process.kind = process.kind.min(kind);
         process.first_ns = process.first_ns.min(row.call);
         process.last_ns = process.last_ns.max(row.returned.unwrap_or(row.call));
+        match row.op {
+            Op::WatchCreate => process.is_watching = true,
+            Op::WatchCancel | Op::WatchEnd => process.is_watching = false,
+            _ => {}
+        }
         if row.outcome == Outcome::Unknown {
             let waited_ns = if row.ran_out { deadline_ns } else { 0 };
             process.ended_ns = Some(row.call + waited_ns);

@@ -1,6 +1,6 @@
 //! Tests that the HTML report is self-contained, embeds its data intact, and assigns clients to lanes correctly.
 
-use mettle_checker::display::row::{of_history, of_record};
+use mettle_checker::display::row::{Row, of_history, of_record};
 use mettle_checker::history::{PutRequest, Record, Request, RpcError};
 use mettle_page::lanes::assign;
 use mettle_scenarios::fault::FAMILIES;
@@ -124,6 +124,20 @@ fn processes_at_the_same_time_never_share_a_lane() {
     let (lanes, _) = assign(&rows, 0);
     assert_eq!(lanes.len(), 3);
     assert!(lanes.iter().all(|lane| lane.processes.len() == 20));
+}
+
+#[test]
+fn short_lived_clients_share_lanes_if_there_are_many() {
+    let names = |short_lived: u64| {
+        let put = of_record(&history().records[0], None);
+        let row = |process, call, returned| Row { process, call, returned, ..put.clone() };
+        // Each overlaps the next one.
+        let brief = (1..=short_lived).map(|it| row(it, 10 * it, Some(10 * it + 15)));
+        let rows: Vec<_> = brief.chain([row(99, 0, Some(400))]).collect();
+        assign(&rows, 0).0.into_iter().map(|lane| lane.name).collect::<Vec<_>>()
+    };
+    assert_eq!(names(3), ["c1", "c2", "c3", "c99"]);
+    assert_eq!(names(61), ["c99", "31 clients", "30 clients"]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 // Record layout: along a time or revision axis, grouped by client or by member.
 let axis = "time", grouping = "client";
 const clients = RUN.lanes.map((lane) => ({ ...lane, records: [] }));
-for (const record of records) clients[record.client].proxied ||= isProxied(record);
+for (const record of records) clients[record.client].proxied = (clients[record.client].proxied ?? true) && isProxied(record);
 let lanes = clients;
 const extent = { time: [0, RUN.end], revision: [0, 1] };
 if (RUN.part) extent.time = [...RUN.part];
@@ -46,7 +46,7 @@ function byMember() {
   }
   const all = [];
   for (const group of [...groups.values()].sort((a, b) => a.order - b.order)) {
-    group.rows.forEach((row, at) => all.push({ name: at ? "" : group.name, watch: group.watch, records: row.records }));
+    group.rows.forEach((row) => all.push({ name: group.name, watch: group.watch, records: row.records }));
   }
   return all;
 }

@@ -73,9 +73,9 @@ function draw() {
   if (rows.faults.length) faults.forEach(drawFault);
   drawMessages();
   if (rows.members.length) members.forEach(drawMember);
-  rows.topics.forEach(drawTopic);
+  rows.topics.forEach((row, at) => row.h && drawTopic(row, at));
   drawThreads();
-  lanes.forEach((lane, at) => (lane.watch ? drawWatch : drawLane)(lane, rows.lanes[at]));
+  lanes.forEach((lane, at) => lane.folded || (lane.watch ? drawWatch : drawLane)(lane, rows.lanes[at]));
   drawEvidence();
   drawMoment();
   pen.restore();
@@ -149,7 +149,7 @@ function drawFault(fault) {
 }
 
 function drawMember(member, at) {
-  if (!member.isUsed) return;
+  if (!rows.members[at].h) return;
   const row = rows.members[at], middle = row.y + row.h / 2;
   pen.fillStyle = ink.faint;
   box(GUTTER, row.y, toX(RUN.end) - GUTTER, row.h); pen.fill();
@@ -385,16 +385,22 @@ function drawArrival(record, x, y, heavy) {
 function drawNames() {
   const right = GUTTER - 10;
   if (rows.faults.length) text("faults", right, rows.faults[0].y + 9, ink.quiet, "right");
-  rows.topics.forEach((row, at) => text(topicRows[at].name, right, row.y + 9, ink.quiet, "right"));
+  rows.topics.forEach((row, at) => row.h && text(topicRows[at].name, right, row.y + 9, ink.quiet, "right"));
   pen.font = "600 " + FONT;
   rows.members.forEach((row, at) => row.h && text("m" + members[at].number, right, row.y + row.h / 2, ink.ink, "right"));
   pen.font = FONT;
+  let above = null;
   lanes.forEach((lane, at) => {
     const row = rows.lanes[at];
-    if (row.h < 9 && at % Math.ceil(12 / row.h)) return;
+    // Thin lanes have no room for every name, and a member's lanes need only one.
+    if (lane.folded || (above && (row.y - above.y < 12 || (grouping === "member" && above.name === lane.name)))) return;
+    above = { y: row.y, name: lane.name };
     const held = view.held?.lane === at || view.hover?.lane === at;
     text(lane.name + (lane.proxied ? " ⇢" : ""), right, row.y + row.h / 2, held ? ink.ink : ink.quiet, "right", right);
   });
+  if (!rows.folded) return;
+  const { count: folded, y } = rows.folded;
+  text(`${folded === 1 ? "1 lane is" : count(folded) + " lanes are"} empty in this view, and folded`, GUTTER, y + 12, ink.quiet);
 }
 
 /** Cached record counts for each column of the overview. */

@@ -100,7 +100,7 @@ function listen() {
     if (drag) {
       const by = (drag.x - event.clientX) / scale();
       drag.moved ||= Math.abs(drag.x - event.clientX) > 3;
-      if (drag.moved) { canvas.classList.add("dragging"); tip(null); show(drag.from + by, drag.to + by); }
+      if (drag.moved) { view.dragging = true; canvas.classList.add("dragging"); tip(null); show(drag.from + by, drag.to + by); }
       return;
     }
     const found = under(event.offsetX, event.offsetY);
@@ -117,7 +117,10 @@ function listen() {
       else hold(null);
     }
     drag = null;
+    view.dragging = false;
     canvas.classList.remove("dragging");
+    layout();
+    redraw();
   });
   canvas.addEventListener("pointerleave", () => { view.hover = null; tip(null); redraw(); });
   canvas.addEventListener("dblclick", (event) => zoom(0.2, toTime(event.offsetX)));

@@ -165,6 +165,7 @@ function filtered() {
   applyFilter();
   filterCount += 1;
   el("count").textContent = shown === records.length ? `${count(shown)} record${shown === 1 ? "" : "s"}` : `${count(shown)} of ${count(records.length)}`;
+  layout();
   redraw();
 }
 
@@ -258,6 +259,7 @@ function hold(record) {
       make("nav", {}, move(-1, "← previous", "p"), move(1, "next →", "n")));
     if (focused) [...detail.querySelectorAll("button")].find((button) => button.title === focused)?.focus({ preventScroll: true });
   }
+  layout();
   redraw();
 }
 function neighbour(step) {

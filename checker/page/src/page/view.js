@@ -1,8 +1,8 @@
 // The viewport: the visible range, row layout and hit testing.
 const GUTTER = 74;
 const view = { from: extent.time[0], to: extent.time[1], width: 800, height: 0, hover: null, held: null, filtered: false,
-  spread: false, message: null, moment: null };
-const rows = { axis: { y: 0, h: 24 }, phase: null, faults: [], members: [], topics: [], lanes: [], bottom: 0 };
+  spread: false, dragging: false, message: null, moment: null };
+const rows = { axis: { y: 0, h: 24 }, phase: null, faults: [], members: [], topics: [], lanes: [], folded: null, bottom: 0 };
 
 /** Packs faults and their labels into as few tracks as the current zoom allows. Returns the number of tracks. */
 function pack() {
@@ -19,24 +19,49 @@ function pack() {
   return tracks.length;
 }
 
+/** Returns whether a lane has evidence, the selected record, or a record that the view and the filter show. */
+function isNeeded(lane, at) {
+  if (view.held?.lane === at || evidence.some((record) => record.lane === at)) return true;
+  for (let place = firstFrom(lane, view.from); lane.records[place]?.from <= view.to; place += 1) {
+    if (lane.records[place].shown && lane.records[place].to >= view.from) return true;
+  }
+  return false;
+}
+/** Folds the rows that are empty in the visible range. During a drag none folds, so that the rows stay in place. */
+function fold() {
+  const set = (row, isEmpty) => { row.folded = isEmpty && (row.folded || !view.dragging); };
+  lanes.forEach((lane, at) => set(lane, !isNeeded(lane, at)));
+  // Members beyond the plan's, such as those of a drill, have a row only from their first start.
+  for (const member of members.slice(RUN.members)) set(member, member.was[0]?.at > view.to);
+  for (const row of topicRows) {
+    set(row, row.topic !== "proxy" && !row.notes.some((note) => note.end >= view.from && note.start <= view.to));
+  }
+}
+
 /** Computes each row's position and height. Lanes get thinner as their number grows. */
 function layout() {
   view.width = canvas.clientWidth || view.width;
+  fold();
   let y = rows.axis.h + 4;
   const put = (h, gap = 0) => { const row = { y, h }; y += h + gap; return row; };
   const time = axis === "time";
   rows.phase = time && run.traffic_end_ns !== null && run.traffic_end_ns < RUN.end ? put(15) : null;
   rows.faults = time ? Array.from({ length: pack() }, () => put(18, 3)) : [];
   y += rows.faults.length ? 9 : 0;
-  rows.members = time ? members.map(({ isUsed }) => !isUsed ? put(0) : put(run.roles.length ? 26 : 20, view.spread ? 44 : run.progress.length ? 16 : 4)) : [];
-  rows.topics = time ? topicRows.map(({ tracks }) => put(tracks.length * TRACK_HEIGHT, 4)) : [];
+  rows.members = time ? members.map(({ isUsed, folded }) => !isUsed || folded ? put(0) : put(run.roles.length ? 26 : 20, view.spread ? 44 : run.progress.length ? 16 : 4)) : [];
+  rows.topics = time ? topicRows.map(({ tracks, folded }) => folded ? put(0) : put(tracks.length * TRACK_HEIGHT, 4)) : [];
   y += rows.members.length ? 9 : 0;
-  const height = Math.max(3, Math.min(24, Math.floor(1600 / lanes.length)));
-  rows.lanes = lanes.map((lane, at) => {
-    if (lane.watch && at > 0 && !lanes[at - 1].watch) y += 9;
+  const open = lanes.filter((lane) => !lane.folded).length;
+  const height = Math.max(3, Math.min(24, Math.floor(1600 / open)));
+  let above = null;
+  rows.lanes = lanes.map((lane) => {
+    if (lane.folded) return put(0);
+    if (lane.watch && above && !above.watch) y += 9;
+    above = lane;
     return put(lane.watch ? Math.min(17, height) : height, height > 8 ? 4 : 1);
   });
   rows.bottom = y;
+  rows.folded = open < lanes.length ? { ...put(20), count: lanes.length - open } : null;
   view.height = y + 2;
 }
 
@@ -48,13 +73,11 @@ function show(from, to) {
   const [first, last] = extent[axis];
   const least = axis === "revision" || RUN.counted ? 2 : 2000, most = Math.max(last - first, least);
   const length = Math.min(Math.max(to - from, least), most);
-  const middle = (from + to) / 2, before = view.to - view.from;
+  const middle = (from + to) / 2;
   view.from = Math.min(Math.max(middle - length / 2, first), first + most - length);
   view.to = view.from + length;
-  const spread = isSpread(), spreads = spread !== view.spread;
-  view.spread = spread;
-  // Zooming changes how much time a label covers, so repack the fault tracks.
-  if (axis === "time" && (spreads || Math.abs(length - before) > before * 1e-6)) layout();
+  view.spread = isSpread();
+  layout();
   redraw();
 }
 /** Shows a half-second window around `at`. */
@@ -106,7 +129,7 @@ function under(x, y) {
   const message = first && y > first.y && y < last.y && messageAt(x, y);
   if (message) return { message };
   for (const [at, row] of rows.lanes.entries()) {
-    if (y < row.y - 2 || y >= row.y + row.h + 2) continue;
+    if (!row.h || y < row.y - 2 || y >= row.y + row.h + 2) continue;
     let best = null, distance = Infinity;
     const lane = lanes[at];
     for (let place = firstFrom(lane, time - slack); place < lane.records.length; place += 1) {
