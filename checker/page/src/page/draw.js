@@ -49,8 +49,19 @@ function text(words, x, y, colour = ink.ink, align = "left", most = Infinity) {
   if (most < pen.measureText(words).width) pen.fillText(words, x, y, most);
   else pen.fillText(words, x, y);
 }
+/** The labels of this frame, as [left, right, y]. */
+let taken = [];
+/** Draws a label that has no bar around it, unless it would overprint another. */
+function looseLabel(words, left, y, colour) {
+  const right = left + pen.measureText(words).width;
+  if (taken.some(([from, to, other]) => Math.abs(other - y) < 12 && from < right + 3 && left - 3 < to)) return;
+  taken.push([left, right, y]);
+  text(words, left, y, colour);
+}
+/** Draws a label that is cut off at `right`. */
 function label(words, left, right, y, colour) {
-  if (right - left < 16) return;
+  if (right - left < 16 || !words) return;
+  taken.push([left + 6, Math.min(left + 6 + pen.measureText(words).width, right), y]);
   pen.save();
   pen.beginPath();
   pen.rect(left, y - 12, right - left, 24);
@@ -64,7 +75,8 @@ function draw() {
   canvas.style.height = view.height + "px";
   fit(canvas, pen, view.width, view.height);
   pen.font = FONT;
-  drawAxis();
+  taken = [];
+  const ticks = drawAxis();
   pen.save();
   pen.beginPath();
   pen.rect(GUTTER, 0, view.width - GUTTER, view.height);
@@ -79,23 +91,26 @@ function draw() {
   drawEvidence();
   drawMoment();
   pen.restore();
+  for (const [words, x] of ticks) looseLabel(words, x + 4, 9, ink.quiet);
   drawNames();
 }
 
+/** Draws the grid. Returns its labels, which are drawn last, because the flags of findings take precedence. */
 function drawAxis() {
   const length = view.to - view.from, wanted = length / Math.max(3, view.width / 130);
   const power = Math.max(axis === "revision" || RUN.counted ? 1 : 0, 10 ** Math.floor(Math.log10(wanted)));
   const step = [1, 2, 5, 10].map((times) => times * power).find((step) => step >= wanted) ?? power;
   pen.lineWidth = 1;
   // Align ticks to round displayed times; the axis may not start at zero.
-  const base = axis === "time" ? RUN.base % step : 0;
+  const base = axis === "time" ? RUN.base % step : 0, ticks = [];
   for (let time = Math.ceil((view.from + base) / step) * step - base; time <= view.to; time += step) {
     const x = Math.round(toX(time)) + 0.5;
     if (x < GUTTER) continue;
     pen.strokeStyle = ink.line;
     pen.beginPath(); pen.moveTo(x, rows.axis.h - 4); pen.lineTo(x, rows.bottom); pen.stroke();
-    text(axis === "time" ? clock(time, step) : "revision " + time, x + 4, 9, ink.quiet);
+    ticks.push([axis === "time" ? clock(time, step) : "revision " + time, x]);
   }
+  return ticks;
 }
 
 /** Shades the phases that follow the workload. */
@@ -122,6 +137,7 @@ function drawFault(fault) {
   const right = Math.max(toX(fault.end), left + 3);
   if (right < GUTTER || left > view.width) return;
   const colour = inkOf(fault), words = fault.words + " " + fault.target, strength = strengthOf(fault);
+  const until = fault.next ? toX(fault.next.start) - 7 : view.width;
   pen.fillStyle = colour;
   pen.globalAlpha = strength;
   if (fault.instant || right - left < 5) {
@@ -129,7 +145,7 @@ function drawFault(fault) {
     pen.beginPath();
     pen.moveTo(left, y - 7); pen.lineTo(left + 6, y); pen.lineTo(left, y + 7); pen.lineTo(left - 6, y);
     pen.fill();
-    text(words, left + 10, y, colour);
+    label(words, left + 4, until, y, colour);
     pen.globalAlpha = 1;
     return;
   }
@@ -139,8 +155,8 @@ function drawFault(fault) {
   pen.fillRect(left, row.y, 3, row.h);
   const from = Math.max(left, GUTTER) + 3;
   const room = right - from, need = pen.measureText(words).width + 12;
-  if (room >= need) text(words, from + 6, row.y + row.h / 2, colour);
-  else text(words, Math.max(right, GUTTER) + 5, row.y + row.h / 2, colour);
+  if (room >= need || until - right < room) label(words, from, right, row.y + row.h / 2, colour);
+  else label(words, Math.max(right, GUTTER), until, row.y + row.h / 2, colour);
   // Shade the lanes below the fault, to show which operations overlap it.
   pen.globalAlpha = 0.035 * strength;
   pen.fillStyle = colour;
@@ -168,14 +184,14 @@ function drawMember(member, at) {
     if (right - from > width + 16) {
       pen.fillStyle = ink.card;
       box(from + 5, middle - 8, width + 8, 16); pen.fill();
-      text(words, from + 9, middle, ink.ink);
+      label(words, from + 3, right, middle, ink.ink);
     }
   }
   for (const stop of member.stops) {
     const x = toX(stop.at);
     pen.fillStyle = ink.bad;
     pen.fillRect(x - 1.5, row.y - 2, 3, row.h + 4);
-    text("stopped", x + 5, middle, ink.bad);
+    looseLabel("stopped", x + 5, middle, ink.bad);
   }
 }
 

@@ -64,6 +64,7 @@ function flag(words, x, ground, colour, isBefore = false) {
   pen.fillStyle = ground;
   box(left, 1, width, 17, 4); pen.fill();
   text(words, left + 6, 10, colour);
+  taken.push([left, left + width, 10]);
 }
 /** Draws a vertical line at the time of the hovered log line. */
 function drawMoment() {

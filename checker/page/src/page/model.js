@@ -86,10 +86,11 @@ for (const { at_ns: at, member, role, term, leader, life } of run.roles) {
   const newer = role === "leader" ? run.leaders.find((other) => other.term > term && epochAt(other.at_ns) === epochAt(at)) : null;
   members[member - 1]?.was.push({ at, role, term, leader, life, end: RUN.end, overruled: newer?.at_ns ?? RUN.end });
 }
-for (const { was, down } of members) was.forEach((now, place) => {
+for (const { was, down, stops } of members) was.forEach((now, place) => {
   const ends = down.filter((fault) => fault.meanwhile === "down" && (fault.topic ? fault.end : fault.start) > now.at)
     .map((fault) => Math.max(fault.start, now.at));
-  now.end = Math.min(now.end, was[place + 1]?.at ?? RUN.end, ...ends);
+  const stop = stops.find(({ at }) => at >= now.at);
+  now.end = Math.min(now.end, was[place + 1]?.at ?? RUN.end, stop?.at ?? RUN.end, ...ends);
 });
 for (const [at, member, commit, durable] of run.progress) members[member - 1]?.steps.push({ at, commit, durable });
 /** Returns whether a checker inspects members' internal state, as opposed to the client history. */

@@ -11,10 +11,10 @@ function pack() {
     // The label goes inside the bar if it fits, and after it otherwise.
     const name = (fault.words.length + fault.target.length + 3) * 6.8 / scale();
     const until = fault.end - fault.start >= name ? fault.end : fault.end + name;
-    let track = tracks.findIndex((end) => end <= fault.start);
-    if (track < 0) track = tracks.push(0) - 1;
-    tracks[track] = until;
-    fault.track = track;
+    const free = tracks.findIndex((last) => last.until <= fault.start);
+    if (free >= 0) tracks[free].fault.next = fault;
+    Object.assign(fault, { track: free < 0 ? tracks.length : free, next: null });
+    tracks[fault.track] = { until, fault };
   }
   return tracks.length;
 }
