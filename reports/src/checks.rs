@@ -61,6 +61,28 @@ const OF_ACTIVITY: [(&str, &str); 2] = [
     ("examined", "Every check that this kind of run should exercise had at least one case."),
 ];
 
+/// Each family of checks, with the first parts of their ids.
+pub(crate) const FAMILIES: [(&str, &[&str]); 11] = [
+    ("keys", &["assumptions", "header", "refusal", "linearizability", "serializable", "session"]),
+    ("watches", &["watch", "stream", "cache"]),
+    ("leases", &["lease"]),
+    ("permissions", &["auth"]),
+    ("locks", &["lock"]),
+    ("availability", &["service", "leader", "write", "process"]),
+    ("raft", &["raft", "peer"]),
+    ("storage", &["wal", "state", "disk", "compaction"]),
+    ("membership", &["member"]),
+    ("recovery", &["epoch", "operator", "backup", "downgrade"]),
+    (OTHER_FAMILY, &[]),
+];
+pub(crate) const OTHER_FAMILY: &str = "other";
+
+/// Returns the family of the check with this id.
+pub(crate) fn family(id: &str) -> &'static str {
+    let first = id.split('.').next().unwrap_or(id);
+    FAMILIES.iter().find(|(_, parts)| parts.contains(&first)).map_or(OTHER_FAMILY, |(name, _)| name)
+}
+
 /// Returns the property that a check verifies, given its id or its long name.
 pub fn meaning(name: &str) -> Option<&'static str> {
     let of_history = GUARANTEES.iter().map(|guarantee| (guarantee.name, guarantee.question));

@@ -12,6 +12,7 @@
 //!
 //! This crate does not depend on the simulator: all input arrives as plain values.
 
+mod checked;
 pub mod checks;
 pub mod commands;
 #[cfg(test)]

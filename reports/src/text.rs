@@ -1,6 +1,6 @@
 //! Renders the terminal report of a run.
 //!
-//! A pass takes about ten lines. Any other verdict fits a 24-line screen: the finding, the events that led to it, the
+//! A pass takes about ten lines, and begins with what was checked. Any other verdict fits a 24-line screen: the finding, the events that led to it, the
 //! follow-up commands, and the verdict again on the last line.
 
 #[cfg(test)]
@@ -10,11 +10,11 @@ use std::fmt::Write as _;
 
 use anstyle::{AnsiColor, Style};
 use mettle_checker::history::History;
-use mettle_checker::service::ANSWERED;
 use mettle_checker::{CHECKERS, display};
 use mettle_scenarios::checks::id;
 
-use crate::guarantees::{self, is_observed};
+use crate::checked;
+use crate::guarantees::is_observed;
 use crate::summary::{RunSummary, operation};
 use crate::verdict::{FaultCount, Finding, Status, TimelineEvent, Verdict};
 
@@ -79,6 +79,18 @@ pub struct Screen {
     pub width: usize,
 }
 
+/// The optional parts of the report.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct Options<'a> {
+    /// A description of the tested executable.
+    pub server: Option<&'a str>,
+    /// The history, with which evidence operations are described in full.
+    pub history: Option<&'a History>,
+    /// Whether to list everything that was not checked, instead of the largest gaps.
+    pub verbose: bool,
+}
+
 /// Renders the report, ending with a newline. With `history`, evidence operations are described in full. Without it,
 /// only their record ids are listed.
 pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) -> String {
@@ -92,6 +104,12 @@ pub fn page_with_server(
     history: Option<&History>,
     screen: &Screen,
 ) -> String {
+    render(summary, &Options { server, history, verbose: false }, screen)
+}
+
+/// Renders the report with the given options, ending with a newline.
+pub fn render(summary: &RunSummary, options: &Options<'_>, screen: &Screen) -> String {
+    let Options { server, history, verbose } = *options;
     let mut page = Page { text: String::new(), screen };
     let verdict = &summary.verdict;
     page.head(verdict);
@@ -99,10 +117,13 @@ pub fn page_with_server(
         page.unwrapped("server", server);
     }
     let Some((first, further)) = verdict.findings.split_first() else {
-        page.figures(summary);
+        for (name, text) in checked::rows(verdict) {
+            page.row(name, &text);
+        }
         page.excused(verdict);
-        page.not_checked(verdict, usize::MAX);
-        page.further("note", verdict.other_notes(), FURTHER_MAX);
+        page.not_checked(verdict, checked::GAPS_SHOWN, verbose);
+        page.further("note", verdict.other_notes(), if verbose { usize::MAX } else { FURTHER_MAX });
+        page.figures(summary);
         page.report(summary);
         return page.text;
     };
@@ -128,7 +149,7 @@ pub fn page_with_server(
         further.iter().filter(counts).filter(|finding| !is_printed(finding)),
         most,
     );
-    page.not_checked(verdict, 1);
+    page.not_checked(verdict, 1, verbose);
     page.cost(summary);
     page.report(summary);
     page.commands(summary);
@@ -307,17 +328,19 @@ impl Page<'_> {
         }
     }
 
-    /// Writes up to `most` of the parts of the run that were not checked, and counts the others.
-    fn not_checked(&mut self, verdict: &Verdict, most: usize) {
-        for reason in verdict.not_checked().take(most) {
+    /// Writes the `most` largest gaps in the checks, and counts the others. If `verbose`, writes all, and the routine note.
+    fn not_checked(&mut self, verdict: &Verdict, most: usize, verbose: bool) {
+        let most = if verbose { usize::MAX } else { most };
+        let routine = checked::routine(verdict).filter(|_| verbose);
+        for reason in checked::gaps(verdict).take(most).chain(routine) {
             // The label fills its column, so the text starts one column later.
             let mut name = "not checked";
             for line in display::folded(reason, self.screen.width - VALUE - 1) {
                 self.unwrapped(std::mem::take(&mut name), &format!(" {line}"));
             }
         }
-        if let more @ 1.. = verdict.not_checked().skip(most).count() {
-            self.unwrapped("", &format!(" and {more} more in the report"));
+        if let more @ 1.. = checked::gaps(verdict).skip(most).count() {
+            self.unwrapped("", &format!(" and {more} more in the report, or with --verbose"));
         }
     }
 
@@ -354,10 +377,6 @@ impl Page<'_> {
         let is_real = verdict.trace_hash.bytes().all(|digit| digit == b'0');
         let took = format!("{wall:.2} s ({cpu:.2} CPU-seconds, {peak:.0} MB)");
         let time = if is_real { took } else { format!("{simulated:.1} s simulated in {took}") };
-        self.row("time", &time);
-        let operations = verdict.operations;
-        let (ok, fail, unknown) = (operations.ok, operations.fail, operations.unknown);
-        self.row("operations", &format!("{ok} ok, {fail} failed, {unknown} of unknown outcome"));
         let faults = verdict.faults.iter().map(|fault| {
             let FaultCount { name, armed, fired, effect, skipped } = fault;
             let what = match (fired, skipped) {
@@ -382,14 +401,7 @@ impl Page<'_> {
             format!(", {} reached", display::count(reached, "probe"))
         };
         self.row("leaders", &format!("{} elected{probes}", verdict.leaders));
-        let exempt = verdict.exempt_permille.filter(|_| verdict.examined.contains_key(ANSWERED));
-        let exempt = exempt.map_or_else(String::new, |permille| {
-            format!(
-                "; {} % of the run was exempt from the availability checks",
-                permille.div_ceil(10)
-            )
-        });
-        self.row("checks", &format!("{} passed{exempt}", guarantees::examined(verdict).len()));
+        self.row("time", &time);
         let build = verdict.build.as_ref().map(|build| format!("build {build}"));
         match (is_real, build) {
             (false, Some(build)) => self.row("hash", &format!("{} ({build})", verdict.trace_hash)),

@@ -19,7 +19,8 @@ pub const VERSION: u32 = 1;
 /// The `checker` of a [note](Verdict::notes) that says what the run did not check.
 pub const NOT_CHECKED: &str = "not_checked";
 
-/// Begins the [`NOT_CHECKED`] note with the history checker's skip counts, which almost every run has.
+/// Begins the [`NOT_CHECKED`] note with the history checker's skip counts, which almost every run has. Its `records`
+/// are the successful operations that were not checked at all.
 pub const HISTORY_SKIPS: &str = "in the history: ";
 
 /// The counter in [`Verdict::seen`] behind [`Verdict::checked_operations`].
@@ -101,7 +102,8 @@ pub struct Verdict {
     #[serde(default)]
     pub examined: BTreeMap<String, u64>,
     /// Coverage counters: kinds of operations, rejections, rare watch responses, and the effects of faults on the
-    /// network and the disks. `excuse NAME` counts the uses of an excuse.
+    /// network and the disks. `excuse NAME` counts the uses of an excuse, and `planted BUG` is 1 if the code of a
+    /// planted bug was reached.
     #[serde(default)]
     pub seen: BTreeMap<String, u64>,
     /// How often a member became leader.

@@ -126,9 +126,9 @@ pub(crate) struct FaultsArgs {
 /// Server log options
 #[derive(Args, Debug)]
 pub(crate) struct LogArgs {
-    /// Print the servers' log on stderr: simulated time, member, level, module, event
+    /// List all that was not checked, and print the servers' log on stderr: simulated time, member, level, module, event
     #[arg(long)]
-    verbose: bool,
+    pub(crate) verbose: bool,
     /// Print the log lines that match this filter, such as mettle_server::consensus=trace,h2=debug
     #[arg(long, value_name = "FILTER", conflicts_with = "verbose")]
     log: Option<String>,

@@ -19,29 +19,48 @@ const WIDTH_MIN: usize = 40;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Console {
     json: bool,
-    silent: bool,
-    quiet: bool,
+    detail: Detail,
+}
+
+/// How much a console prints.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Detail {
+    Silent,
+    Quiet,
+    Normal,
+    Verbose,
 }
 
 impl Console {
     /// Creates a console. With `json`, stdout is reserved for the JSON object.
     pub(crate) fn new(json: bool) -> Console {
-        Console { json, silent: false, quiet: false }
+        Console { json, detail: Detail::Normal }
     }
 
     /// Creates a console that prints nothing, for a command that runs as a step of another.
     pub(crate) fn silent() -> Console {
-        Console { json: false, silent: true, quiet: false }
+        Console { json: false, detail: Detail::Silent }
     }
 
     /// Creates a console that prints only the short form passed to [`Console::styled_or`].
     pub(crate) fn quiet() -> Console {
-        Console { quiet: true, ..Console::silent() }
+        Console { json: false, detail: Detail::Quiet }
+    }
+
+    /// Applies `--verbose`, unless this console is quiet.
+    pub(crate) fn with_verbose(self, verbose: bool) -> Console {
+        let is_raised = verbose && self.detail == Detail::Normal;
+        if is_raised { Console { detail: Detail::Verbose, ..self } } else { self }
+    }
+
+    /// Returns whether a verdict lists its routine notes too.
+    pub(crate) fn is_verbose(self) -> bool {
+        self.detail == Detail::Verbose
     }
 
     /// Prints styled text from `mettle_reports::text`, or its short form on a quiet console.
     pub(crate) fn styled_or(self, page: &str, short: &str) {
-        if self.quiet {
+        if self.detail == Detail::Quiet {
             Console::new(false).print(short);
         } else {
             self.print(page);
@@ -54,7 +73,7 @@ impl Console {
     }
 
     fn print(self, text: &str) {
-        if self.silent {
+        if self.detail < Detail::Normal {
             return;
         }
         // Ignore write errors: a closed pipe must not abort a run.

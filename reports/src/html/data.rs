@@ -13,11 +13,12 @@ use mettle_scenarios::{Plan, fault as table, probes};
 use serde::Serialize;
 
 use super::messages::{Messages, near};
+use crate::checked::{self, GAPS_SHOWN};
 use crate::commands::Commands;
 use crate::guarantees::{CheckResult, examined};
 use crate::summary::course;
 use crate::timeline::{FaultSpan, Timeline};
-use crate::verdict::{self, TimelineEvent, Verdict};
+use crate::verdict::{self, NOT_CHECKED, TimelineEvent, Verdict};
 
 /// The page's data other than the history and the faults. The timeline is flattened into it, so a new timeline field
 /// needs no change here.
@@ -30,7 +31,13 @@ struct Run<'a> {
     courses: BTreeMap<&'a str, Vec<TimelineEvent>>,
     /// The id of each failed check, by its long name.
     ids: BTreeMap<&'a str, &'a str>,
+    /// What was checked, as (label, text).
+    checked: Vec<(&'static str, String)>,
+    /// The largest gaps in the checks, and then the others.
     not_checked: Vec<&'a str>,
+    also_not_checked: Vec<&'a str>,
+    /// The ids of the successful operations that were not checked.
+    unchecked: Vec<u64>,
     /// How often each excuse was used, as one line.
     excused: Option<String>,
     notes: Vec<String>,
@@ -70,23 +77,7 @@ pub(super) fn collect<'a>(
         records: &finding.records,
     });
     let faults = timeline.faults.iter().map(fault);
-    let run = Run {
-        timeline,
-        probes: verdict.probes.iter().map(|(id, hits)| (probes::name(id), *hits)).collect(),
-        courses: courses(verdict, timeline, history),
-        ids: verdict.findings.iter().map(|it| (&*it.checker, id(&it.checker))).collect(),
-        not_checked: verdict.not_checked().collect(),
-        excused: mettle_excuses::listed(verdict.excuses()),
-        notes: verdict
-            .other_notes()
-            .map(|it| format!("{}: {}", id(&it.checker), it.reason))
-            .collect(),
-        proxy: verdict.features().any(|feature| feature == "proxy"),
-        traffic_end_ns: plan.duration_ns,
-        messages: near(&timeline.messages, &moments(verdict, timeline, history), timeline.end_ns),
-        guarantees: examined(verdict),
-        commands,
-    };
+    let run = run(plan, history, verdict, timeline, commands);
     Page {
         title: plan.title.clone(),
         subtitle: format!("{} · seed {}{planted}{system}{build}", verdict.scenario, verdict.seed),
@@ -101,6 +92,37 @@ pub(super) fn collect<'a>(
         faults: faults.collect(),
         run: serde_json::to_value(run).expect("a timeline serializes: its map keys are strings"),
         scene,
+    }
+}
+
+fn run<'a>(
+    plan: &Plan,
+    history: &History,
+    verdict: &'a Verdict,
+    timeline: &'a Timeline,
+    commands: &'a Commands,
+) -> Run<'a> {
+    let gaps = || checked::gaps(verdict);
+    let omissions = verdict.notes.iter().filter(|note| note.checker == NOT_CHECKED);
+    Run {
+        timeline,
+        probes: verdict.probes.iter().map(|(id, hits)| (probes::name(id), *hits)).collect(),
+        courses: courses(verdict, timeline, history),
+        ids: verdict.findings.iter().map(|it| (&*it.checker, id(&it.checker))).collect(),
+        checked: if verdict.findings.is_empty() { checked::rows(verdict) } else { Vec::new() },
+        not_checked: gaps().take(GAPS_SHOWN).collect(),
+        also_not_checked: gaps().skip(GAPS_SHOWN).chain(checked::routine(verdict)).collect(),
+        unchecked: omissions.flat_map(|note| note.records.iter().copied()).collect(),
+        excused: mettle_excuses::listed(verdict.excuses()),
+        notes: verdict
+            .other_notes()
+            .map(|it| format!("{}: {}", id(&it.checker), it.reason))
+            .collect(),
+        proxy: verdict.features().any(|feature| feature == "proxy"),
+        traffic_end_ns: plan.duration_ns,
+        messages: near(&timeline.messages, &moments(verdict, timeline, history), timeline.end_ns),
+        guarantees: examined(verdict),
+        commands,
     }
 }
 

@@ -144,6 +144,7 @@ fn short_lived_clients_share_lanes_if_there_are_many() {
 fn annotations_and_unchecked_periods_reach_the_page() {
     let mut verdict = broken().verdict;
     verdict.notes.push(crate::fixture::not_checked());
+    verdict.notes[0].records = vec![2, 5];
     let login =
         super::Annotation::new(crate::timeline::Topic::Login, Some(2), 5..9, "</script>".into());
     let page = super::annotated_page(
@@ -156,6 +157,7 @@ fn annotations_and_unchecked_periods_reach_the_page() {
     );
     let run = &data(&page)["run"];
     assert_eq!(run["annotations"][0]["text"], "</script>");
+    assert_eq!(run["unchecked"], serde_json::json!([2, 5]));
     assert_eq!(run["not_checked"][0], verdict.notes[0].reason);
     assert_eq!(run["notes"], serde_json::json!([]));
 }

@@ -61,7 +61,7 @@ impl Coverage {
                 id,
                 CheckTotals { runs, runs_with_several_members: runs * several, cases },
             );
-            *columns.entry(dimensions::check_family(id)).or_default() += cases;
+            *columns.entry(crate::checks::family(id)).or_default() += cases;
         }
         let fired =
             verdict.faults.iter().filter(|it| it.fired > 0).filter_map(|it| fault::named(&it.name));

@@ -22,22 +22,6 @@ pub(super) const FEATURES: [&str; 10] = [
     "directed_tests",
 ];
 
-/// Each family of checks, with the first parts of their ids.
-pub(super) const CHECK_FAMILIES: [(&str, &[&str]); 11] = [
-    ("keys", &["assumptions", "header", "refusal", "linearizability", "serializable", "session"]),
-    ("watches", &["watch", "stream", "cache"]),
-    ("leases", &["lease"]),
-    ("permissions", &["auth"]),
-    ("locks", &["lock"]),
-    ("availability", &["service", "leader", "write", "process"]),
-    ("raft", &["raft", "peer"]),
-    ("storage", &["wal", "state", "disk", "compaction"]),
-    ("membership", &["member"]),
-    ("recovery", &["epoch", "operator", "backup", "downgrade"]),
-    (OTHER, &[]),
-];
-const OTHER: &str = "other";
-
 /// The pairs that no run is expected to combine, with the reason.
 pub(super) const NEEDS: [([&str; 2], &str); 3] = [
     ([SINGLE_MEMBER, "arbiter"], "An arbiter holds no data, so it needs other members."),
@@ -50,14 +34,9 @@ pub(super) fn need(cell: [&str; 3]) -> Option<&'static str> {
     NEEDS.iter().find(|(pair, _)| pair.iter().all(|it| cell.contains(it))).map(|(_, why)| *why)
 }
 
-pub(super) fn check_family(id: &str) -> &'static str {
-    let first = id.split('.').next().unwrap_or(id);
-    CHECK_FAMILIES.iter().find(|(_, parts)| parts.contains(&first)).map_or(OTHER, |(name, _)| name)
-}
-
 /// Returns `runs` and the families of checks.
 pub(super) fn columns() -> Vec<&'static str> {
-    [RUNS].into_iter().chain(CHECK_FAMILIES.map(|(name, _)| name)).collect()
+    [RUNS].into_iter().chain(crate::checks::FAMILIES.map(|(name, _)| name)).collect()
 }
 
 pub(super) fn fault_family(family: &Family) -> String {

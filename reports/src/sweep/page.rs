@@ -167,7 +167,7 @@ fn checks(coverage: &Coverage) -> String {
             "<tr><th title=\"{}\">{}</th><td>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>",
             xml(meaning(id).unwrap_or_default()),
             xml(id),
-            dimensions::check_family(id),
+            crate::checks::family(id),
             share(totals.runs, coverage.runs),
             share(totals.runs_with_several_members, coverage.runs_with_several_members),
             totals.cases

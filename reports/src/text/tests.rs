@@ -3,9 +3,9 @@
 
 use expect_test::expect;
 
-use super::{Palette, Screen, one_line, page, page_with_server};
+use super::{Options, Palette, Screen, one_line, page, page_with_server, render};
 use crate::fixture::{broken, history, passed};
-use crate::verdict::{Finding, Status};
+use crate::verdict::{CHECKED_OPERATIONS, Finding, HISTORY_SKIPS, Status};
 
 const PLAIN: Screen = Screen { palette: Palette::plain(), width: 80 };
 
@@ -15,15 +15,45 @@ fn a_pass_fits_a_dozen_lines() {
     assert!(page.lines().count() <= 12);
     expect![[r#"
         PASS  faults/leader-partition  seed 7
-          time       64.2 s simulated in 0.61 s (0.55 CPU-seconds, 31 MB)
           operations 1204 ok, 3 failed, 17 of unknown outcome
+          checks     1 passed: leases
           faults     partition 4 of 4 (3 with effect), kill 1 of 1 (1 with effect)
           leaders    5 elected, 2 probes reached
-          checks     1 passed
+          time       64.2 s simulated in 0.61 s (0.55 CPU-seconds, 31 MB)
           hash       3f2a9c0d5e6b71844aa0192837465bcd
           report     target/reports/faults-leader-partition-7/index.html
     "#]]
     .assert_eq(&page);
+}
+
+#[test]
+fn a_pass_leads_with_what_was_checked() {
+    let mut summary = passed();
+    let verdict = &mut summary.verdict;
+    verdict.plants = vec!["R2".to_owned(), "C1@m2".to_owned()];
+    verdict.seen.extend([(CHECKED_OPERATIONS.to_owned(), 56), ("planted R2".to_owned(), 1)]);
+    let cases = [("linearizability", 56), ("proxy.permissions", 2), ("auth.denied", 0)];
+    verdict.examined.extend(cases.map(|(name, cases)| (name.to_owned(), cases)));
+    let reasons = ["a", "b", "c", "d", "e"].map(str::to_owned);
+    let reasons = [format!("{HISTORY_SKIPS}headers (1)")].into_iter().chain(reasons);
+    verdict.notes.extend(reasons.map(|reason| Finding { reason, ..crate::fixture::not_checked() }));
+    let brief = page(&summary, None, &PLAIN);
+    expect![[r#"
+        PASS  faults/leader-partition  seed 7  planted R2 C1@m2
+          operations 1224 sent: 56 ok and checked, 1148 ok but NOT checked, 3 failed, 17
+                     of unknown outcome
+          checks     3 passed: keys, leases, proxy
+          planted    the code of R2 was reached, but no check failed
+          planted    the code of C1@m2 was never reached
+          not checked a
+          not checked b
+          not checked c
+          not checked d
+                      and 1 more in the report, or with --verbose
+    "#]]
+    .assert_eq(brief.split_once("  faults    ").unwrap().0);
+    let all = render(&summary, &Options { verbose: true, ..Options::default() }, &PLAIN);
+    assert!(all.contains("not checked e\n  not checked in the history: headers (1)\n"), "{all}");
 }
 
 #[test]

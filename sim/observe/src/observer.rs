@@ -60,7 +60,8 @@ struct Inner {
     model: Model,
     is_polled: bool,
     is_only_counted: fn(&str) -> bool,
-    plants: Vec<Plant>,
+    /// The planted bugs, and whether the code of each was reached.
+    plants: Vec<(Plant, AtomicBool)>,
     /// Whether reading records costs simulated CPU time.
     charges: bool,
     /// Whether members report their status even in an untraced run, for the leak check.
@@ -164,7 +165,12 @@ impl Observer {
             model,
             is_polled,
             is_only_counted,
-            plants: spec.plants.clone(),
+            plants: spec
+                .plants
+                .iter()
+                .copied()
+                .zip(std::iter::repeat_with(AtomicBool::default))
+                .collect(),
             charges: spec.disk.record_ns > 0,
             reports_status: AtomicBool::new(false),
             has_faults: !spec.actions.is_empty(),
@@ -376,10 +382,15 @@ impl Hook for Observer {
             return false;
         }
         let member = self.member_on(madsim::plugin::node());
-        self.0.plants.iter().any(|plant| {
+        let found = self.0.plants.iter().find(|(plant, _)| {
             (plant.bug.label() == bug || plant.bug.name() == bug)
                 && (plant.member.is_none() || plant.member == member.map(u32::from))
-        })
+        });
+        let Some((plant, is_reached)) = found else { return false };
+        if !is_reached.swap(true, Ordering::Relaxed) {
+            self.0.model.count_seen(format!("planted {plant}"), 1);
+        }
+        true
     }
 
     fn mutation(&self, probe: Option<&'static str>) -> bool {

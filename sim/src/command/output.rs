@@ -43,7 +43,10 @@ pub(super) fn show(
         .executables
         .zip(verdict.system.as_deref())
         .map(|(executables, system)| format!("{system} ({})", repro::flags(executables)));
-    let page = text::page_with_server(&summary, server.as_deref(), history.as_ref(), &screen);
+    let mut options = text::Options::default();
+    (options.server, options.history) = (server.as_deref(), history.as_ref());
+    options.verbose = console.is_verbose();
+    let page = text::render(&summary, &options, &screen);
     let page = match std::path::absolute(report) {
         Ok(folder) if console::is_terminal() => linked(&page, report, &folder),
         _ => page,

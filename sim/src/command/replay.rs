@@ -76,6 +76,7 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
         }
     } else {
         let is_same = recorded::compare(&recorded, &verdict, args.force)?;
+        let console = console.with_verbose(args.log.verbose);
         show(&verdict, cost, folder, repro::commands(folder, &repro), program, console)?;
         if is_same {
             console.text(SAME);

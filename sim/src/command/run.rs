@@ -92,6 +92,7 @@ fn finish(
     job.log = log;
     let (judged, cost) = parent::run_judged(&job);
     let Judged { verdict, unwritten, .. } = judged.map_err(|cause| cause.of_run(repro))?;
+    let console = console.with_verbose(args.log.verbose);
     show(&verdict, cost, report, repro::commands(report, repro), job.program, console)?;
     if let Some(reason) = unwritten {
         return Err(HarnessError::NoReportLeft { reason });

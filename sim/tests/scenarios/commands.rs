@@ -93,7 +93,7 @@ const RUN_AND_REPLAY: &[Line] = &[
     Line {
         words: "run smoke/basic-1 --seed 1 --verbose",
         code: 0,
-        expected: &[Stderr(" m1  log   ")],
+        expected: &[Stderr(" m1  log   "), Stdout("not checked in the history: ")],
     },
     Line {
         words: "run smoke/basic-3 --seed 2 --json --report-dir passed",

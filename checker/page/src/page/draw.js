@@ -5,7 +5,7 @@ const FONT = "12px system-ui, -apple-system, 'Segoe UI', Roboto, sans-serif";
 let ink = {};
 function readColours() {
   const style = getComputedStyle(document.documentElement);
-  for (const name of ["bg", "card", "ink", "quiet", "line", "faint", "ok", "read", "fail", "unknown", "bad", "inside", "doubt", "leader",
+  for (const name of ["bg", "card", "ink", "quiet", "line", "faint", "ok", "read", "fail", "unknown", "unchecked", "bad", "inside", "doubt", "leader",
     "leader-ink", "on-ok", "on-doubt", "on-bad", "watch", "network", "process", "disk", "clock", "client", "operator", "maintenance", "down",
     "pause"]) {
     ink[name] = style.getPropertyValue("--" + name).trim();
@@ -290,7 +290,7 @@ function drawThreads() {
   pen.lineWidth = 1;
 }
 
-const colourOf = (record) => record.out === 1 ? ink.fail : record.out === 2 ? ink.unknown
+const colourOf = (record) => record.unchecked ? ink.unchecked : record.out === 1 ? ink.fail : record.out === 2 ? ink.unknown
   : record.kind === 0 ? ink.read : record.kind === 5 ? ink.watch : ink.ok;
 
 function drawLane(lane, row) {
@@ -315,7 +315,7 @@ function drawRecord(record, row) {
   if (right - left > 46 && row.h > 12) {
     const words = record.out === 2 && record.rev !== null ? `${record.ask} → ${record.rev}`
       : run.is_jepsen && record.kind === 0 ? `${record.ask} ${record.told}` : record.ask;
-    const dark = record.out === 0 && record.kind !== 0;
+    const dark = record.out === 0 && record.kind !== 0 && !record.unchecked;
     if (record.out === 2) {
       const width = Math.min(pen.measureText(words).width + 8, right - Math.max(left, GUTTER) - 6);
       pen.fillStyle = ink.card; box(Math.max(left, GUTTER) + 3, y + 1, width, height - 2); pen.fill();
@@ -327,17 +327,18 @@ function drawRecord(record, row) {
 /** Draws operation counts in two-pixel columns, with failed operations stacked on top. */
 function drawDensity(lane, row) {
   const width = 2, count = Math.ceil((view.width - GUTTER) / width);
-  const ok = new Uint16Array(count), reads = new Uint16Array(count), fail = new Uint16Array(count), unknown = [];
+  const [ok, reads, fail, unchecked] = [0, 1, 2, 3].map(() => new Uint16Array(count)), unknown = [];
   for (const record of lane.seen) {
     if (!record.shown) continue;
     const column = Math.floor((toX(record.from) - GUTTER) / width);
     if (record.out === 2) { unknown.push(record); continue; }
     if (column < 0 || column >= count) continue;
-    if (record.out === 1) fail[column] += 1;
+    if (record.unchecked) unchecked[column] += 1;
+    else if (record.out === 1) fail[column] += 1;
     else if (record.kind === 0) reads[column] += 1; else ok[column] += 1;
   }
   let most = 1;
-  for (let at = 0; at < count; at += 1) most = Math.max(most, ok[at] + reads[at] + fail[at]);
+  for (let at = 0; at < count; at += 1) most = Math.max(most, ok[at] + reads[at] + fail[at] + unchecked[at]);
   const height = row.h - 3, base = row.y + row.h;
   for (const record of unknown) {
     const left = toX(record.from), right = Math.max(toX(record.to), left + 2);
@@ -345,11 +346,11 @@ function drawDensity(lane, row) {
     pen.fillStyle = ink.unknown; pen.fillRect(left, row.y + 2, 1.5, height);
   }
   for (let at = 0; at < count; at += 1) {
-    const all = ok[at] + reads[at] + fail[at];
+    const all = ok[at] + reads[at] + fail[at] + unchecked[at];
     if (!all) continue;
     const x = GUTTER + at * width, full = Math.max(3, height * Math.sqrt(all / most));
     let y = base;
-    for (const [part, colour] of [[ok[at], ink.ok], [reads[at], ink.read], [fail[at], ink.fail]]) {
+    for (const [part, colour] of [[ok[at], ink.ok], [reads[at], ink.read], [unchecked[at], ink.unchecked], [fail[at], ink.fail]]) {
       const part_height = full * part / all;
       pen.fillStyle = colour; pen.fillRect(x, y - part_height, width - 0.4, part_height);
       y -= part_height;
@@ -426,11 +427,11 @@ function countBins(columns) {
   const key = `${columns} ${axis} ${filterCount}`;
   if (bins?.key !== key) {
     const [first, last] = mapExtent();
-    bins = [0, 1, 2].map(() => new Uint32Array(columns + 1));
+    bins = [0, 1, 2, 3].map(() => new Uint32Array(columns + 1));
     bins.key = key;
     for (const record of records) {
       if (!record.shown || record.kind === 5) continue;
-      bins[record.out][Math.floor((record.from - first) / (last - first) * columns)] += 1;
+      bins[record.unchecked ? 3 : record.out][Math.floor((record.from - first) / (last - first) * columns)] += 1;
     }
   }
   return bins;
@@ -456,14 +457,14 @@ function drawMap() {
   mapPen.globalAlpha = 1;
   const counts = countBins(Math.ceil(width / 3)), columns = counts[0].length, step = width / columns;
   let most = 1;
-  for (let at = 0; at < columns; at += 1) most = Math.max(most, counts[0][at] + counts[1][at] + counts[2][at]);
+  for (let at = 0; at < columns; at += 1) most = Math.max(most, counts.reduce((sum, part) => sum + part[at], 0));
   const perSecond = most / ((last - first) / columns / SECOND);
   tick(8, time && !RUN.counted ? `${count(Number(perSecond.toPrecision(2)))} op/s` : `${count(most)} op`);
   tick(height - 1, "0");
   for (let at = 0; at < columns; at += 1) {
     let y = height;
-    for (const [out, colour] of [[0, ink.ok], [1, ink.fail], [2, ink.unknown]]) {
-      if (!counts[out][at]) continue;
+    for (const [out, colour] of [[0, ink.ok], [3, ink.unchecked], [1, ink.fail], [2, ink.unknown]]) {
+      if (!counts[out]?.[at]) continue;
       const size = Math.max(out === 2 ? 3 : 1, counts[out][at] / most * (height - 8));
       mapPen.fillStyle = colour;
       mapPen.fillRect(at * step, y - size, step * 0.8, size);

@@ -37,6 +37,7 @@ function legend() {
   el("legend").replaceChildren();
   entry("write", fill(ink.ok));
   entry("read", fill(ink.read));
+  if (run.unchecked.length) entry("succeeded, but not checked", fill(ink.unchecked));
   entry("unknown: may have happened", (context) => {
     context.fillStyle = hatch(ink.unknown); context.fillRect(2, 2, 22, 10);
     context.strokeStyle = ink.unknown; context.strokeRect(2.5, 2.5, 21, 9);

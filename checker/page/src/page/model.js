@@ -3,7 +3,7 @@ const RUN = JSON.parse(document.getElementById("run").textContent);
 /** Data about a simulator run. The defaults apply to a standalone history. */
 const run = { leaders: [], roles: [], progress: [], courses: {}, stops: [], probes: {}, traffic_end_ns: null, log: "",
   messages: { sent: [], words: [], whole: [] }, guarantees: [], commands: {}, annotations: [], ids: {}, notes: [], not_checked: [],
-  proxy: false, is_jepsen: false, ...RUN.run };
+  checked: [], also_not_checked: [], unchecked: [], proxy: false, is_jepsen: false, ...RUN.run };
 /** Results that the `why` and `shrink` commands added to the page later. */
 const [WHY, SHRUNK] = ["why", "shrunk"].map((id) => JSON.parse(document.getElementById(id).textContent));
 for (const result of [WHY, SHRUNK]) if (result) result.checker = run.ids[result.checker] ?? result.checker;
@@ -50,6 +50,9 @@ const isProxied = (record) => run.proxy && record.member === 0;
 const endpoint = (record) => record.member ? "m" + record.member : isProxied(record) ? "proxy" : "";
 const who = (record) => "c" + record.process + (endpoint(record) && ` → ${endpoint(record)}`);
 const byId = new Map(records.map((record) => [record.id, record]));
+for (const id of run.unchecked) if (byId.has(id)) byId.get(id).unchecked = true;
+/** Returns a record's outcome, and says if it was not checked. */
+const outcomeOf = (record) => OUTCOMES[record.out] + (record.unchecked ? ", not checked" : "");
 {
   // Draw an operation of unknown outcome for as long as its client waited.
   const next = new Map();

@@ -34,14 +34,16 @@ function copied(button, text) {
   navigator.clipboard?.writeText(text).then(() => say("Copied"), () => say("Copy failed"));
 }
 
-/** Lists what the run did not check, and then the findings that do not affect its verdict. */
+/** Lists what the run checked and its largest gaps. The other notes are folded, and a failure has them below the timeline. */
 function fillNotes() {
-  const line = (name) => (words) => make("p", {}, make("b", { textContent: name }), words);
-  el("notes").append(...run.not_checked.map(line("not checked")));
+  const line = (name, className = "") => (words) => make("p", { className }, make("b", { textContent: name }), make("span", {}, words));
+  el("notes").append(...run.checked.map(([name, words]) => line(name, "checked")(words)), ...run.not_checked.map(line("not checked")));
   if (run.excused) el("notes").append(line("excused")(run.excused));
   const open = run.notes.some((note) => note.startsWith("profile: "));
-  if (run.notes.length) el("notes").append(make("details", { open }, make("summary", { textContent: `Notes: ${run.notes.length}` }), ...run.notes.map(line("note"))));
+  const folded = [...run.also_not_checked.map(line("not checked")), ...run.notes.map(line("note"))];
+  if (folded.length) el("notes").append(make("details", { open }, make("summary", { textContent: `Notes: ${folded.length}` }), ...folded));
   el("notes").hidden = !el("notes").children.length;
+  if (RUN.findings.length) el("facts").before(el("notes"));
 }
 
 function fillFindings() {
@@ -186,7 +188,7 @@ function diff(record) {
 function describe(record) {
   const length = record.ret === null ? "no response" : record.ret === record.call ? "" : span(record.ret - record.call);
   return [make("b", { textContent: record.ask }),
-    make("div", { textContent: `${OUTCOMES[record.out]} — ${say(record)}` }), ...diff(record),
+    make("div", { textContent: `${outcomeOf(record)} — ${say(record)}` }), ...diff(record),
     make("div", { className: "dim", textContent:
       `${run.is_jepsen ? "line " : "#"}${record.id} · ${who(record)} · ${clock(record.call, SECOND / 1e6)}${length && " · " + length}` })];
 }
@@ -237,7 +239,7 @@ function hold(record) {
     const add = (name, value) => value !== null && value !== "" && list.append(
       make("dt", { textContent: name }), make("dd", { textContent: value }));
     for (const key of C.keys[record.id] ?? []) add("key", key);
-    add("outcome", OUTCOMES[record.out] + (record.mark ? `, evidence ${record.mark}` : ""));
+    add("outcome", outcomeOf(record) + (record.mark ? `, evidence ${record.mark}` : ""));
     add("client", "c" + record.process);
     const { processes } = clients[record.client], most = 8;
     if (processes.length > 1) add("same lane", processes.slice(0, most).map((one) => "c" + one).join(", ")

@@ -84,7 +84,7 @@ pub trait Target: Send + Sync + 'static {
         planner::drawn(scenario, seed, CRASH_PROBES)
     }
 
-    /// Rejects a plan that cannot run at all. Otherwise returns what no run of this server checks.
+    /// Rejects a plan that cannot run at all. Otherwise returns what no run of this server checks, the largest gap first.
     fn admit(&self, _spec: &RunSpec) -> Result<Vec<&'static str>, HarnessError> {
         Ok(Vec::new())
     }

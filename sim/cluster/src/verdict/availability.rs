@@ -69,7 +69,7 @@ pub(super) fn service_of(
     let slow =
         too_slow(spec.members, 2 * (latency.base_ns + latency.jitter_ns), spec.cluster.election_ms);
     exemptions.extend(counted(model, &table::SLOW_NETWORK, slow).into_iter().inspect(|it| {
-        model.not_checked(format!("availability, because of an {}", it.cause.what));
+        model.not_checked_for(u64::MAX, format!("availability, because of an {}", it.cause.what));
     }));
     let is_small = target.lowered_limit(spec, "bound-arbiter-log-bytes").is_some();
     let behind = behind_arbiter(spec, is_small, outcome, &history.records);

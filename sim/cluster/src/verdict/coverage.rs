@@ -1,9 +1,10 @@
 //! Says what a run covered, and what it left out.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use mettle_checker::display::time;
+use mettle_checker::history::{Outcome, Record};
 use mettle_excuses::{Excuse, Failure, table};
 use mettle_observe::model::{Impairment, Model};
 use mettle_plans::planner::{rule_of, step_of, unmet_need};
@@ -121,16 +122,17 @@ fn describe_epochs(model: &Model, end_ns: u64) -> usize {
             let period = outsider.from_ns..outsider.until_ns.or(epoch.ended_ns).unwrap_or(end_ns);
             let (member, text) = (Member::of(outsider.member as u32), "may have another history");
             model.annotate(Topic::Exempt, Some(member), period.clone(), text.to_owned());
-            model.not_checked(format!(
-                "{member} while it may have had another history; marker keys were checked"
-            ));
+            model.not_checked_for(
+                period.end.saturating_sub(period.start),
+                format!("{member} while it may have had another history; marker keys were checked"),
+            );
             count(&table::OUTSIDER, outsider.member, period);
         }
         if let Some(ended_ns) = epoch.ended_ns {
             let next_ns =
                 epochs.get(index + 1).and_then(|(_, next)| next.opened_ns).unwrap_or(end_ns);
             let (from, to) = (time(ended_ns), time(next_ns));
-            model.not_checked(format!("keys, watches, leases and availability between epochs, from {from} to {to}; marker keys were checked"));
+            model.not_checked_for(next_ns.saturating_sub(ended_ns), format!("keys, watches, leases and availability between epochs, from {from} to {to}; marker keys were checked"));
             count(&table::BETWEEN_EPOCHS, 0, ended_ns..next_ns);
         }
     }
@@ -151,10 +153,16 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
         model.annotate(Topic::Stopped, Some(member), time, "stopped by the operator".to_owned());
     }
     if let Convergence::NotOwed { reason } = &outcome.convergence {
-        model.not_checked(format!("the final state, because no intact quorum was left: {reason}"));
+        model.not_checked_for(
+            u64::MAX,
+            format!("the final state, because no intact quorum was left: {reason}"),
+        );
     }
     if run.context.is_none() {
-        model.not_checked("availability, because the cluster's faults are unknown".to_owned());
+        model.not_checked_for(
+            u64::MAX,
+            "availability, because the cluster's faults are unknown".to_owned(),
+        );
     }
     note_departures(run);
     let skipped = skipped_tests(run).filter(|_| verdict.verdict == Status::Pass);
@@ -176,4 +184,22 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
     verdict.seen.extend(
         features.into_iter().filter(|it| it.1).map(|(name, _)| (format!("feature {name}"), 1)),
     );
+}
+
+/// Lists the successful operations that belong to no epoch, as the records of the note that counts them.
+pub(super) fn list_unchecked(run: Finished<'_>, verdict: &mut Verdict) {
+    let is_partial = verdict.checked_operations().is_some_and(|it| it < verdict.operations.ok);
+    let note = verdict.notes.iter_mut().find(|it| it.reason.starts_with(HISTORY_SKIPS));
+    let (true, Some(note), Some(context)) = (is_partial, note, run.context) else { return };
+    let is_ok = |it: &&Record| it.outcome == Outcome::Ok && it.request.op().is_operation();
+    let mut left: BTreeSet<u64> =
+        run.history.records.iter().filter(is_ok).map(|it| it.id).collect();
+    for epoch in context.epochs.iter().filter(|it| it.opened_ns.is_some()) {
+        let reads = epoch.store.map(|it| it.0).into_iter().chain(epoch.inherited.map(|it| it.0));
+        let records = epoch.records(&run.history.records);
+        for id in records.iter().filter(is_ok).map(|it| it.id).chain(reads) {
+            left.remove(&id);
+        }
+    }
+    note.records = left.into_iter().collect();
 }

@@ -111,6 +111,7 @@ pub(crate) fn check(
     }
     verdict.sim_seconds = end_ns(run) as f64 / 1e9;
     coverage::describe(run, &mut verdict);
+    coverage::list_unchecked(run, &mut verdict);
     Ok((verdict, examined.report.placed))
 }
 

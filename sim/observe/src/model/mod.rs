@@ -52,7 +52,8 @@ struct State {
     aimed: Option<(Member, u64)>,
     marker_prefix: Option<&'static str>,
     annotations: Vec<Annotation>,
-    unchecked: Vec<String>,
+    /// What was not checked, and for how long (ns).
+    unchecked: Vec<(String, u64)>,
     excuses: Uses,
     seen: BTreeMap<String, u64>,
     /// The operations that have begun.
@@ -162,13 +163,19 @@ impl Model {
 
     /// Makes the verdict say that something was not checked, and why.
     pub fn not_checked(&self, what: String) {
+        self.not_checked_for(0, what);
+    }
+
+    /// Like [`Model::not_checked`], for a gap of known length (ns). A verdict lists the longest first.
+    pub fn not_checked_for(&self, length_ns: u64, what: String) {
         let unchecked = &mut self.state().unchecked;
-        if !unchecked.contains(&what) {
-            unchecked.push(what);
+        if unchecked.iter().all(|(known, _)| *known != what) {
+            let place = unchecked.partition_point(|(_, other_ns)| *other_ns >= length_ns);
+            unchecked.insert(place, (what, length_ns));
         }
     }
 
     pub fn unchecked(&self) -> Vec<String> {
-        self.state().unchecked.clone()
+        self.state().unchecked.iter().map(|(what, _)| what.clone()).collect()
     }
 }

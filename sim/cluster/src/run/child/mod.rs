@@ -107,8 +107,8 @@ fn run_and_check(
     let (mut outcome, ledger) = super::simulate(spec, options);
     #[cfg(not(madsim))]
     let (mut outcome, ledger) = super::on_real_servers(spec, options, args.report.as_deref())?;
-    for what in not_checked {
-        ledger.model().not_checked(what.to_owned());
+    for (place, what) in not_checked.into_iter().enumerate() {
+        ledger.model().not_checked_for(if place == 0 { u64::MAX } else { 0 }, what.to_owned());
     }
     watchdog.ended()?;
     if let Some(error) = outcome.harness.take() {
