@@ -40,6 +40,9 @@ impl Default for Options {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Budget {
     pub(crate) steps: u64,
+    /// The step limit of a search that cannot change the verdict, and only completes the report. A history of this
+    /// size rarely needs more.
+    pub(crate) brief_steps: u64,
     /// Memory available for the search's choice points.
     pub(crate) memory_bytes: u64,
 }
@@ -48,13 +51,21 @@ impl Budget {
     /// Returns the budget that remains after `needed` bytes are reserved for the history.
     pub(crate) fn left(options: &Options, needed: u64) -> Self {
         let memory_bytes = options.memory_bytes.saturating_sub(needed);
-        Budget { steps: options.steps, memory_bytes }
+        Budget { steps: options.steps, brief_steps: 100_000 + needed / 32, memory_bytes }
+    }
+
+    pub(crate) fn brief(self) -> Self {
+        self.at_most(self.brief_steps)
+    }
+
+    pub(crate) fn at_most(self, steps: u64) -> Self {
+        Budget { steps: self.steps.min(steps), ..self }
     }
 }
 
 impl From<u64> for Budget {
     fn from(steps: u64) -> Self {
-        Budget { steps, memory_bytes: 1 << 30 }
+        Budget { steps, brief_steps: steps, memory_bytes: 1 << 30 }
     }
 }
 

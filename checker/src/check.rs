@@ -1,13 +1,17 @@
 //! The checker's entry point. It validates the history, finds a linearization, and then checks the
 //! guarantees that depend on that order.
 
+use std::cell::LazyCell;
+
 use crate::anomaly;
 use crate::assumptions::assumptions;
+use crate::blame;
 use crate::budget::{Budget, Options, needed_bytes, too_much};
 use crate::case::Case;
 use crate::cluster_settings::ClusterSettings;
 use crate::early_expiry::{Early, expired_early};
 use crate::fallback_search::fallback_search;
+use crate::findings::Findings;
 use crate::guarantees::{GUARANTEES, named};
 use crate::header::headers;
 use crate::history::{History, Outcome};
@@ -15,18 +19,21 @@ use crate::initial_store::{InferredStore, initial_store};
 use crate::lease::{Before, LEASE, Leases, leases, renewed_at_revocation};
 use crate::lease_timeline::Timelines;
 use crate::linearizability::ops::Ops;
-use crate::linearizability::{CheckedRange, Ordered};
+use crate::linearizability::{CheckedRange, Ordered, Placement};
 use crate::minimize::minimize;
 use crate::model::Store;
 use crate::partly_checked;
 use crate::rejection::refusals;
 use crate::releases::Releases;
-use crate::serializable::{SERIALIZABLE, serializable};
+use crate::serializable::serializable;
 use crate::session::sessions;
 use crate::skipped::{Examination, Skip, Skipped};
 use crate::streams::{Streams, streams};
-use crate::verdict::{ASSUMPTIONS, Check, Figures, Guarantee, LINEARIZABILITY, Report, Verdict};
+use crate::verdict::{
+    ASSUMPTIONS, Check, Figures, Guarantee, LINEARIZABILITY, Report, SERIALIZABLE, Verdict,
+};
 use crate::watch::{self, Watched, watches};
+use crate::without_search::WithoutSearch;
 
 /// Checks a history against etcd's API guarantees.
 pub fn check(history: &History, options: &Options) -> Report {
@@ -41,40 +48,77 @@ pub fn examine(history: &History, options: &Options) -> Examination {
 impl Releases {
     /// Like [`examine`], but excuses the known deviations of these releases.
     pub fn examine(&self, history: &History, options: &Options) -> Examination {
-        let mut examination = run_checks(history, options, self);
+        let mut examination = check_and_blame(history, options, self);
         history.records.iter().for_each(|record| self.count(record, examination.skipped.uses()));
         examination
     }
 }
 
-fn run_checks(history: &History, options: &Options, releases: &Releases) -> Examination {
-    let mut figures = count(history);
+fn check_and_blame(history: &History, options: &Options, releases: &Releases) -> Examination {
     let needed = needed_bytes(history);
     if let Some(verdict) = precheck(history, needed, options) {
-        let report = conclude(vec![Check { name: ASSUMPTIONS, verdict, examined: 0 }], figures);
-        return Examination::new(report, Skipped::default());
+        let checks = vec![Check { name: ASSUMPTIONS, verdict, examined: 0 }];
+        return Examination::new(conclude(checks, count(history)), Skipped::default());
     }
     let budget = Budget::left(options, needed);
+    let spare = budget.memory_bytes >= needed;
+    let (store, inferred) = initial_store(history);
+    let setup =
+        Setup { options, releases, budget, inferred: inferred.as_ref(), spare, is_trial: false };
+    let mut found = run_checks(history, store, setup);
+    if spare {
+        let start = LazyCell::new(|| initial_store(history).0);
+        let trial = |reduced: &History, steps| {
+            let budget = Budget::left(options, 2 * needed).at_most(steps);
+            run_checks(reduced, Store::clone(&start), Setup { budget, is_trial: true, ..setup })
+        };
+        blame::review(history, &mut found, &trial, budget.brief_steps);
+    }
+    if let Some(sure) = found.doubted {
+        doubt(&mut found.checks, sure);
+    }
+    let report = Report { placed: found.placed, ..conclude(found.checks, found.figures) };
+    Examination::new(report, found.skipped)
+}
+
+/// The settings of one run of all checks.
+#[derive(Clone, Copy)]
+struct Setup<'a> {
+    options: &'a Options,
+    releases: &'a Releases,
+    budget: Budget,
+    /// Set if the history does not specify the initial store, so that it had to be inferred.
+    inferred: Option<&'a InferredStore>,
+    /// Whether there is enough memory to check copies of the history, as the minimizer does.
+    spare: bool,
+    /// Whether the history is one that `blame` has reduced. Its violations need no explanation.
+    is_trial: bool,
+}
+
+/// Runs every check, starting from `store`.
+fn run_checks(history: &History, mut store: Store, setup: Setup<'_>) -> Findings {
+    let Setup { options, budget, inferred, .. } = setup;
+    store.releases = setup.releases.clone();
+    let mut found = Findings { figures: count(history), ..Findings::default() };
     let streams = streams(&history.records);
     let settings = &options.cluster;
-    let mut checks = before(history, &streams, &mut figures, settings.replaced);
-    checks.push(refusals(&history.records, settings));
-    let (mut store, inferred) = initial_store(history);
-    store.releases = releases.clone();
+    found.checks = before(history, &streams, &mut found.figures, settings.replaced);
+    found.add(refusals(&history.records, settings));
+    found.add(sessions(&history.records));
     let range = CheckedRange::whole(store.revision());
     let before = Before::of(&store, settings);
     let known = Leases::new(&history.records, &before, u64::MAX);
     known.prepare(&mut store);
     let tolerance_ns = options.lease_tolerance_ns;
-    let lease = leases(history.records.iter(), &known, tolerance_ns);
+    let verdict = leases(history.records.iter(), &known, tolerance_ns);
+    found.add(Check { name: LEASE, verdict, examined: known.examined });
     let case = Case { history, streams: &streams, range: &range, leases: Some(&known), budget };
     let ends = case.ends(&store, Some(tolerance_ns));
-    let spare = budget.memory_bytes >= needed;
-    let mut skipped = Skipped::default();
+    let skipped = &mut found.skipped;
     skipped.add(Skip::InferredStart, usize::from(inferred.is_some()));
     skipped.add(Skip::LeaseLiveness, known.excused.borrow().len());
     for record in &history.records {
-        partly_checked::count(record, &history.origin, settings, &mut skipped);
+        partly_checked::count(record, &history.origin, settings, skipped);
         skipped.add(
             Skip::OldRevision,
             usize::from(partly_checked::reads_below(record, store.floor())),
@@ -85,133 +129,147 @@ fn run_checks(history: &History, options: &Options, releases: &Releases) -> Exam
     if has_timelines {
         history.records.iter().for_each(|record| timelines.add(record, tolerance_ns));
     }
-    let asked = CheckInputs { case, inferred, tolerance_ns, spare, settings, releases };
-    let found = match case.ops(&ends) {
+    let has_failed = found.checks.iter().any(|check| is_broken(&check.verdict));
+    let without_search = WithoutSearch::new(&streams, settings, has_failed);
+    let asked = CheckInputs { case, setup, without_search: &without_search };
+    match case.ops(&ends) {
         Ok(mut ops) => {
             ops.timelines = has_timelines.then(|| known.scope(&timelines));
-            asked.in_order(&ops, store, &mut figures, &mut skipped)
+            // A violation may be due to a wrongly inferred store, so it must not stop the search.
+            if inferred.is_none() {
+                ops.other_checks = Some(&without_search);
+            }
+            asked.in_order(&ops, store, &mut found);
         }
-        Err(verdict) => asked.without_order(verdict, store, &figures),
-    };
-    checks.push(found.order);
-    let verdict =
-        found.lease.or(found.timeline.filter(|_| lease == Verdict::Legal)).unwrap_or(lease);
-    checks.push(Check { name: LEASE, verdict, examined: known.examined });
-    checks.extend(found.above);
-    checks.push(sessions(&history.records));
-    if let Some(sure) = found.doubted {
-        doubt(&mut checks, sure);
+        Err(verdict) => asked.without_order(verdict, store, has_failed, &mut found),
     }
-    let mut report = conclude(checks, figures);
-    report.placed = found.placed;
-    Examination::new(report, skipped)
+    found.suspect = found.suspect.filter(|_| inferred.is_none());
+    found
 }
 
 /// The inputs for checking a complete history.
 struct CheckInputs<'a> {
     case: Case<'a>,
-    /// Set if the history does not specify the initial store, so that it had to be inferred.
-    inferred: Option<InferredStore>,
-    tolerance_ns: u64,
-    /// Whether there is enough memory to check copies of the history, as the minimizer does.
-    spare: bool,
-    settings: &'a ClusterSettings,
-    releases: &'a Releases,
-}
-
-/// The results of ordering the operations.
-struct OrderResult {
-    /// The verdict on linearizability.
-    order: Check,
-    /// A lease violation found during ordering: an early expiry, or a renewal at the revision that revoked it.
-    lease: Option<Verdict>,
-    /// The violation of a lease timeline. Any other violation has the more specific message.
-    timeline: Option<Verdict>,
-    /// The results of the checks that depend on the order of writes.
-    above: Vec<Check>,
-    /// The indeterminate writes that took effect, as (revision, record id).
-    placed: Vec<(i64, u64)>,
-    /// If the initial store was inferred: whether a linearizability violation holds for any initial store.
-    doubted: Option<bool>,
+    setup: Setup<'a>,
+    without_search: &'a WithoutSearch<'a>,
 }
 
 impl CheckInputs<'_> {
     /// Searches for a linearization, then runs the checks that depend on it.
-    fn in_order(
-        &self,
-        ops: &Ops<'_>,
-        store: Store,
-        figures: &mut Figures,
-        skipped: &mut Skipped,
-    ) -> OrderResult {
+    fn in_order(&self, ops: &Ops<'_>, store: Store, found: &mut Findings) {
+        let Setup { options, inferred, spare, is_trial, .. } = self.setup;
         let mut ordered = self.case.order(ops, store);
-        figures.steps = ordered.steps;
-        let examined = figures.ok + figures.fail + figures.unknown;
-        let wrong = matches!(ordered.verdict, Verdict::Broken(_)) || ordered.contradicted.is_some();
-        if wrong && let Some(early) = self.early() {
-            figures.steps += early.steps;
-            let order = Check { name: LINEARIZABILITY, verdict: Verdict::Legal, examined };
-            return OrderResult {
-                order,
-                lease: Some(early.verdict),
-                timeline: None,
-                above: Vec::new(),
-                placed: Vec::new(),
-                doubted: None,
-            };
+        found.figures.steps = ordered.steps;
+        let examined = found.figures.ok + found.figures.fail + found.figures.unknown;
+        let wrong = is_broken(&ordered.verdict) || ordered.contradicted.is_some();
+        if wrong
+            && !is_trial
+            && let Some(early) = self.early()
+        {
+            found.figures.steps += early.steps;
+            found.add(Check { name: LINEARIZABILITY, verdict: Verdict::Legal, examined });
+            found.replace(LEASE, early.verdict);
+            found.extend(early.derived.into_iter().filter(|_| inferred.is_none()));
+            found.suspect = Some(LEASE);
+            return;
         }
         let mut verdict = ordered.verdict.clone();
-        if self.has_no_leases() {
-            // The fallback search and the minimizer do not model expiry.
-            if let (Verdict::Unknown(_), Some(store)) = (&verdict, ordered.store.take()) {
+        // The fallback search and the minimizer do not model expiry.
+        if self.has_no_leases() && !is_trial {
+            if let (Verdict::Unknown(_), Some(store)) = (&verdict, ordered.store.take())
+                && !ops.is_decided()
+            {
                 verdict = self.search(store, verdict);
             }
             // If no indeterminate write was involved, the evidence is already minimal.
-            if ordered.guessed && self.inferred.is_none() && self.spare {
+            if ordered.guessed && inferred.is_none() && spare {
                 verdict = minimize(self.case.history, verdict);
+                found.is_minimized = verdict != ordered.verdict;
             }
         }
-        let above = if let Some(placement) = &ordered.placement {
-            figures.revisions = placement.store.revision();
-            figures.placed =
-                placement.placed.iter().filter(|it| !ops.is_expiry(it.1)).count() as u64;
-            above(ops, self.case.streams, &ordered, i64::MAX, self.settings)
-        } else {
-            unplaced(self.case.streams)
+        found.add(Check { name: LINEARIZABILITY, verdict, examined });
+        let above = match &ordered.placement {
+            Some(_) => above(ops, self.case.streams, &ordered, i64::MAX, &options.cluster),
+            None => unplaced(self.case.streams),
         };
-        let lease = ordered.placement.as_ref().and_then(|placement| {
-            let records = &self.case.history.records;
-            renewed_at_revocation(self.case.leases?, records, &placement.store, i64::MAX)
-        });
-        skipped.merge(&ordered.skipped(ops, |_| false));
-        let sure =
-            |inferred: &InferredStore| ordered.stale || inferred.proves(ordered.about.as_ref());
-        OrderResult {
-            order: Check { name: LINEARIZABILITY, verdict, examined },
-            lease,
-            timeline: ordered.lease_violation().filter(|_| all_legal(&above)),
-            above,
-            placed: placed(ops, &ordered),
-            doubted: self.inferred.as_ref().map(sure),
+        // Any other violation has a more specific message than that of a lease timeline.
+        let timeline = ordered.lease_violation().filter(|_| all_legal(&above));
+        found.extend(above);
+        if ordered.placement.is_none() || ordered.inconclusive.is_some() {
+            let violations = self.without_search.violations(ops).iter();
+            violations.for_each(|violation| found.add_violation(violation.clone()));
         }
+        if !is_trial {
+            found.suspect = self.suspect(ops, &ordered, found);
+        }
+        if let Some(verdict) = timeline.filter(|_| found.verdict(LEASE) == Some(&Verdict::Legal)) {
+            found.replace(LEASE, verdict);
+            found.suspect = found.suspect.or(Some(LEASE));
+        }
+        found.skipped.merge(&ordered.skipped(ops, |_| false));
+        found.doubted = inferred.map(|it| ordered.stale || it.proves(ordered.about.as_ref()));
+        if let Some(placement) = ordered.placement {
+            self.adopt(ops, placement, found);
+        }
+    }
+
+    /// Records the order that was found, and checks the lease renewals against it.
+    fn adopt(&self, ops: &Ops<'_>, placement: Placement, found: &mut Findings) {
+        let Placement { store, placed, .. } = placement;
+        found.figures.revisions = store.revision();
+        found.figures.placed = placed.iter().filter(|it| !ops.is_expiry(it.1)).count() as u64;
+        found.placed = placed.iter().map(|(at, place)| (*at, ops.record(*place).id)).collect();
+        let renewed = |leases| renewed_at_revocation(leases, ops.records, &store, i64::MAX);
+        if let Some(verdict) = self.case.leases.and_then(renewed) {
+            found.replace(LEASE, verdict);
+        }
+        found.store = self.setup.is_trial.then_some(store);
+    }
+
+    /// Returns the check whose violation depends on the choice of writers for the unclaimed revisions.
+    fn suspect(&self, ops: &Ops<'_>, ordered: &Ordered, found: &Findings) -> Option<&'static str> {
+        if is_broken(&ordered.verdict) {
+            return (!ordered.stale && ops.holes().next().is_some()).then_some(LINEARIZABILITY);
+        }
+        ordered.contradicted.as_ref().filter(|_| !ops.unknown.is_empty())?;
+        let mut dependent = found.checks.iter().filter(|check| named(check.name).needs_order);
+        let name = dependent.find(|check| is_broken(&check.verdict))?.name;
+        self.without_search.violations(ops).iter().all(|it| it.checker != name).then_some(name)
     }
 
     /// Handles a history that cannot be sorted by revision: a response has none, or two writes claim the same.
-    fn without_order(&self, mut verdict: Verdict, store: Store, figures: &Figures) -> OrderResult {
-        if self.has_no_leases() && matches!(verdict, Verdict::Unknown(_)) {
-            verdict = self.search(store, verdict);
+    fn without_order(
+        &self,
+        mut verdict: Verdict,
+        store: Store,
+        has_failed: bool,
+        found: &mut Findings,
+    ) {
+        match &verdict {
+            Verdict::Unknown(_) if self.has_no_leases() && !has_failed && !self.setup.is_trial => {
+                verdict = self.search(store, verdict);
+            }
+            // Any response with a high revision shows that a write is missing, but not which.
+            Verdict::Broken(it) if it.reason.starts_with(anomaly::PHANTOM_WRITE) => {
+                found.suspect = Some(LINEARIZABILITY);
+            }
+            _ => {}
         }
-        let order = Check { name: LINEARIZABILITY, verdict, examined: figures.ok };
-        let above = unplaced(self.case.streams);
-        OrderResult { order, lease: None, timeline: None, above, placed: Vec::new(), doubted: None }
+        found.doubted = self.setup.inferred.map(|_| true);
+        found.add(Check { name: LINEARIZABILITY, verdict, examined: found.figures.ok });
+        found.extend(unplaced(self.case.streams));
+        self.case.streams.wrong.iter().for_each(|wrong| found.add_violation(wrong.clone()));
     }
 
-    /// Checks whether an early lease expiry would make the history linearizable.
-    fn early(&self) -> Option<Early> {
+    /// Checks whether an early lease expiry would make the history linearizable, and runs the checks of that order.
+    fn early(&self) -> Option<Early<Vec<Check>>> {
         let (mut store, _) = initial_store(self.case.history);
-        store.releases = self.releases.clone();
+        store.releases = self.setup.releases.clone();
+        let options = self.setup.options;
         self.case.leases?.prepare(&mut store);
-        expired_early(&self.case, store, self.tolerance_ns)
+        expired_early(&self.case, store, options.lease_tolerance_ns, |ops, ordered| {
+            above(ops, self.case.streams, ordered, i64::MAX, &options.cluster)
+        })
     }
 
     fn has_no_leases(&self) -> bool {
@@ -224,6 +282,10 @@ impl CheckInputs<'_> {
     }
 }
 
+fn is_broken(verdict: &Verdict) -> bool {
+    matches!(verdict, Verdict::Broken(_))
+}
+
 /// Returns an `unknown` verdict if the history is too large or malformed.
 fn precheck(history: &History, needed: u64, options: &Options) -> Option<Verdict> {
     if needed > options.memory_bytes {
@@ -232,12 +294,6 @@ fn precheck(history: &History, needed: u64, options: &Options) -> Option<Verdict
     let contradiction = assumptions(history).err()?;
     let evidence = vec![contradiction.id];
     Some(Verdict::unknown(ASSUMPTIONS, contradiction.to_string(), evidence))
-}
-
-/// Returns the indeterminate writes that took effect, as (revision, record id).
-fn placed(ops: &Ops<'_>, ordered: &Ordered) -> Vec<(i64, u64)> {
-    let placed = ordered.placement.iter().flat_map(|placement| &placement.placed);
-    placed.map(|(at, place)| (*at, ops.record(*place).id)).collect()
 }
 
 /// Downgrades violations to `unknown` if they could be caused by a wrongly inferred initial store.

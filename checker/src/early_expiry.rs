@@ -4,20 +4,30 @@ use crate::case::Case;
 use crate::display;
 use crate::history::{EXPIRY_PROCESS, Record, Request};
 use crate::lease::{Expiry, LEASE, at};
+use crate::linearizability::Ordered;
 use crate::linearizability::ops::Ops;
 use crate::model::Store;
 use crate::streams::{Streams, Watcher};
 use crate::verdict::Verdict;
 
 /// The verdict that a lease expired early, and the number of search steps used.
-pub(crate) struct Early {
+pub(crate) struct Early<T> {
     pub(crate) verdict: Verdict,
     pub(crate) steps: u64,
+    /// What the caller derived from the order with the early expiry.
+    pub(crate) derived: T,
 }
 
 /// Retries a failed linearization with leases allowed to expire at any time. Returns `None` unless the retry
 /// succeeds and proves an early expiry.
-pub(crate) fn expired_early(case: &Case<'_>, store: Store, tolerance_ns: u64) -> Option<Early> {
+pub(crate) fn expired_early<T>(
+    case: &Case<'_>,
+    store: Store,
+    tolerance_ns: u64,
+    derive: impl FnOnce(&Ops<'_>, &Ordered) -> T,
+) -> Option<Early<T>> {
+    // The history is illegal either way.
+    let case = &Case { budget: case.budget.brief(), ..*case };
     let leases = case.leases?;
     let ends = case.ends(&store, None);
     if ends.is_empty() {
@@ -25,7 +35,10 @@ pub(crate) fn expired_early(case: &Case<'_>, store: Store, tolerance_ns: u64) ->
     }
     let ops = case.ops(&ends).ok()?;
     let ordered = case.order(&ops, store);
-    if ordered.verdict != Verdict::Legal || ordered.contradicted.is_some() {
+    if ordered.verdict != Verdict::Legal
+        || ordered.contradicted.is_some()
+        || ordered.inconclusive.is_some()
+    {
         return None;
     }
     let placed = ordered.placement.as_ref()?.placed.iter();
@@ -61,7 +74,7 @@ pub(crate) fn expired_early(case: &Case<'_>, store: Store, tolerance_ns: u64) ->
     if let Verdict::Broken(violation) = &mut verdict {
         violation.revision = Some(revision);
     }
-    Some(Early { verdict, steps: ordered.steps })
+    Some(Early { verdict, steps: ordered.steps, derived: derive(&ops, &ordered) })
 }
 
 /// Returns the earliest response that proves the store had reached `revision`.

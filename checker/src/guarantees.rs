@@ -3,9 +3,8 @@
 use crate::header::HEADER;
 use crate::lease::LEASE;
 use crate::rejection::REFUSAL;
-use crate::serializable::SERIALIZABLE;
 use crate::session::SESSION;
-use crate::verdict::{ASSUMPTIONS, Guarantee, LINEARIZABILITY};
+use crate::verdict::{ASSUMPTIONS, Guarantee, LINEARIZABILITY, SERIALIZABLE};
 use crate::watch::WATCH_GUARANTEES;
 
 /// The guarantees other than those of watches, in report order.

@@ -19,6 +19,7 @@
 pub mod access;
 pub mod anomaly;
 mod assumptions;
+mod blame;
 pub mod budget;
 pub mod build;
 mod case;
@@ -31,6 +32,7 @@ pub mod display;
 mod early_expiry;
 pub mod epochs;
 mod fallback_search;
+mod findings;
 pub mod follow;
 mod guarantees;
 mod header;
@@ -52,6 +54,7 @@ mod skipped;
 pub mod streams;
 mod verdict;
 mod watch;
+mod without_search;
 
 pub use assumptions::{Contradiction, assumptions};
 pub use budget::{Options, needed_bytes};

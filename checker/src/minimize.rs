@@ -37,6 +37,16 @@ pub(crate) fn minimize(history: &History, verdict: Verdict) -> Verdict {
     }
 }
 
+/// Returns the `minimized` violation with the description of `blamed`, or `None` if its evidence lacks that response.
+pub(crate) fn reworded(minimized: &Violation, blamed: &Violation) -> Option<Violation> {
+    let first = minimized.evidence.iter().position(|id| blamed.evidence.first() == Some(id))?;
+    let starts = ["; no placement of the ", "; this holds "].map(|it| minimized.reason.rfind(it));
+    let proof = &minimized.reason[starts.into_iter().flatten().max()?..];
+    let mut evidence = minimized.evidence.clone();
+    evidence[..=first].rotate_right(1);
+    Some(Violation { reason: format!("{}{proof}", blamed.reason), evidence, ..*blamed })
+}
+
 fn fewer(history: &History, found: Violation) -> Violation {
     let (start, _) = initial_store(history);
     let mut minimizer = Minimizer { history, start, left: BUDGET, last: None, doubt: false };

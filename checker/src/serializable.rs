@@ -7,10 +7,7 @@ use crate::history::Record;
 use crate::linearizability::local_answer;
 use crate::linearizability::ops::Ops;
 use crate::model::{Mismatch, Scope, Store};
-use crate::verdict::{Verdict, Violation};
-
-/// The checker's name.
-pub(crate) const SERIALIZABLE: &str = "serializable";
+use crate::verdict::{SERIALIZABLE, Verdict, Violation};
 
 /// Checks each serializable read with a revision up to `up_to`: the revision must exist, and the response must
 /// match the store's contents at that revision.

@@ -8,6 +8,9 @@ pub(crate) const ASSUMPTIONS: &str = "assumptions";
 /// The name of the lease checks.
 pub(crate) const LEASE: &str = "lease";
 
+/// The name of the check of serializable reads.
+pub(crate) const SERIALIZABLE: &str = "serializable";
+
 /// The name of the check that a single order of operations explains every response.
 pub const LINEARIZABILITY: &str = "linearizability";
 

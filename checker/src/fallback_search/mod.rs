@@ -18,8 +18,10 @@ use mettle_search::{Call, Limits, search};
 
 /// Maximum history length to search. Each search state holds a full copy of the store.
 const MAX_OPERATIONS: usize = 2_000;
-/// Step limit for shrinking a counterexample. Each step copies a store.
-const SHRINK_STEPS: u64 = 200_000;
+/// Step limit of the search. Shrinking a counterexample gets a tenth.
+const STEPS_MAX: u64 = 2_000_000;
+/// Limit on steps times operations. Each step copies a store, which grows with the history.
+const COPIED_MAX: u64 = 400_000_000;
 
 /// Searches for a linearization. Returns `doubt` if the budget runs out. Skips serializable reads,
 /// which need not be linearizable.
@@ -46,14 +48,15 @@ pub(crate) fn fallback_search(
     }
     let weight: u64 = calls.iter().map(|call| weight(&call.op)).sum();
     let memory_bytes = budget.memory_bytes.saturating_sub(weight).min(usize::MAX as u64) as usize;
-    let limits = Limits { steps: budget.steps.min(2_000_000), memory_bytes };
+    let most = STEPS_MAX.min(COPIED_MAX / calls.len().max(1) as u64);
+    let limits = Limits { steps: budget.steps.min(most), memory_bytes };
     let model = KeySpace::starting_with(start);
     match search(&model, &calls, &limits).outcome {
         mettle_search::Outcome::Linearizable(_) => Verdict::Legal,
         mettle_search::Outcome::Unknown(_) => doubt,
         mettle_search::Outcome::Illegal(stuck) => {
             let memory_bytes = memory_bytes.saturating_sub(weight as usize);
-            let limits = Limits { steps: SHRINK_STEPS, memory_bytes };
+            let limits = Limits { steps: most / 10, memory_bytes };
             let core = shrink(&[model], &calls, &stuck, &limits, lost);
             let rows: Vec<Row> =
                 core.ops.iter().map(|place| of_record(&calls[*place].op, None)).collect();

@@ -10,10 +10,11 @@ use crate::lease::LEASE;
 use crate::linearizability::CheckedRange;
 use crate::partly_checked::reads_below;
 use crate::rejection::REFUSAL;
-use crate::serializable::SERIALIZABLE;
 use crate::session::SESSION;
 use crate::streams::streams_of;
-use crate::verdict::{ASSUMPTIONS, Check, Guarantee, LINEARIZABILITY, Report, Verdict};
+use crate::verdict::{
+    ASSUMPTIONS, Check, Guarantee, LINEARIZABILITY, Report, SERIALIZABLE, Verdict,
+};
 use crate::{Contradiction, Examination};
 
 impl Follower {

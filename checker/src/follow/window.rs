@@ -18,6 +18,7 @@ use crate::model::Store;
 use crate::skipped::{Skip, Skipped};
 use crate::streams::{Streams, moment, streams_of};
 use crate::verdict::{Check, LINEARIZABILITY, Verdict};
+use crate::without_search::WithoutSearch;
 
 /// The records that are checked together.
 pub(super) struct Window<'a> {
@@ -109,14 +110,21 @@ impl Window<'_> {
             Err(verdict) => return Status::Broken(verdict),
         };
         ops.timelines = leases.map(|leases| leases.scope(self.timelines));
+        let without_search = WithoutSearch::new(&streams, &self.options.cluster, false);
+        ops.other_checks = Some(&without_search);
         let mut ordered = case.order(&ops, store);
+        if (matches!(ordered.verdict, Verdict::Unknown(_)) || ordered.inconclusive.is_some())
+            && let Some(violation) = without_search.violations(&ops).first()
+        {
+            return Status::Broken(Verdict::Broken(violation.clone()));
+        }
         if let Some(store) = ordered.store.take() {
             if let Verdict::Unknown(_) = ordered.verdict {
                 return Status::Stuck(Box::new(store), ordered.verdict);
             }
             // An early lease expiry may explain the violation.
             let budget = Budget::left(&self.options, needed);
-            let early = expired_early(&Case { budget, ..case }, store, tolerance_ns);
+            let early = expired_early(&Case { budget, ..case }, store, tolerance_ns, |_, _| ());
             return Status::Broken(early.map_or(ordered.verdict, |early| early.verdict));
         }
         self.conclude(&ops, ordered, &heard, &streams)

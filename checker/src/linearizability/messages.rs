@@ -38,14 +38,15 @@ pub(crate) fn refuted(
 
 fn anomaly(failure: &Failure) -> &'static str {
     match &failure.cause {
-        Cause::Answer(_, mismatch) if failure.writer.is_some() && mismatch.misses_a_write() => {
-            LOST_WRITE
-        }
-        Cause::Answer(..) => WRONG_RESPONSE,
+        Cause::Answer(_, mismatch) => anomaly_of(mismatch, failure.writer.is_some()),
         Cause::Nothing(_) | Cause::NoWriter => PHANTOM_WRITE,
         Cause::Event(..) => WRONG_EVENT,
         Cause::Open => NOT_LINEARIZABLE,
     }
+}
+
+pub(super) fn anomaly_of(mismatch: &Mismatch, has_writer: bool) -> &'static str {
+    if has_writer && mismatch.misses_a_write() { LOST_WRITE } else { WRONG_RESPONSE }
 }
 
 /// Describes a watch event or serializable read that contradicts an otherwise linearizable history.
@@ -60,6 +61,11 @@ pub(crate) fn contradicted_evidence(ops: &Ops<'_>, failure: &Failure) -> Explana
 /// Describes a search that ran out of budget: the unclaimed revisions, the candidate writes, and the
 /// flag that raises the limit.
 pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Explanation {
+    if failure.is_abandoned {
+        let reason =
+            "the search for an order was stopped, because the history breaks another guarantee";
+        return (reason.to_owned(), Vec::new());
+    }
     let (furthest, mut evidence) = explain(ops, failure);
     let holes = region(ops, failure.revision);
     let region = match holes[..] {
@@ -116,24 +122,8 @@ fn explain(ops: &Ops<'_>, failure: &Failure) -> Explanation {
     let revision = failure.revision;
     match &failure.cause {
         Cause::Answer(place, mismatch) => {
-            let record = ops.record(*place);
-            let mut evidence = vec![record.id];
-            let mut because = String::new();
-            if let Some((written, writer)) = failure.writer {
-                let writer = ops.record(writer);
-                if writes_itself(&record.request, mismatch) {
-                    ": the transaction itself wrote it".clone_into(&mut because);
-                } else {
-                    because = format!(": {}", display::last_written(written, writer, record));
-                    evidence.push(writer.id);
-                }
-            }
-            let reason = format!(
-                "{} returned at revision {revision} {}{because}",
-                display::describe(record),
-                display::mismatch(mismatch),
-            );
-            (reason, evidence)
+            let writer = failure.writer.map(|(written, writer)| (written, ops.record(writer)));
+            wrong_response(ops.record(*place), revision, mismatch, writer)
         }
         Cause::Nothing(place) => {
             let record = ops.record(*place);
@@ -157,6 +147,31 @@ fn explain(ops: &Ops<'_>, failure: &Failure) -> Explanation {
         Cause::NoWriter => no_writer(ops, revision),
         Cause::Open => ("no contradiction had been found yet".to_owned(), Vec::new()),
     }
+}
+
+/// Describes a response that differs from the model's. `writer` is the last write of the key, with its revision.
+pub(super) fn wrong_response(
+    record: &Record,
+    revision: i64,
+    mismatch: &Mismatch,
+    writer: Option<(i64, &Record)>,
+) -> Explanation {
+    let mut evidence = vec![record.id];
+    let mut because = String::new();
+    if let Some((written, writer)) = writer {
+        if writes_itself(&record.request, mismatch) {
+            ": the transaction itself wrote it".clone_into(&mut because);
+        } else {
+            because = format!(": {}", display::last_written(written, writer, record));
+            evidence.push(writer.id);
+        }
+    }
+    let reason = format!(
+        "{} returned at revision {revision} {}{because}",
+        display::describe(record),
+        display::mismatch(mismatch),
+    );
+    (reason, evidence)
 }
 
 /// Returns whether the mismatch is in a transaction's read of a key that the same transaction puts.

@@ -43,7 +43,8 @@
 //! holes by bipartite matching, or proves that there are too few writes.
 //!
 //! Linearizable responses are hard constraints. Watch events and serializable reads may be wrong: if
-//! no order fits them, `order` retries without them.
+//! no order fits them, `order` retries without them. A failed search reports the highest revision that it
+//! reached; `blame` then tests whether that names the right response.
 //!
 //! # Operations without a slot
 //!
@@ -56,6 +57,8 @@
 //! needs to know which other writes could have filled each hole, and which writes remain available for
 //! later windows. The code that only `follow` needs is in `follow_support`.
 
+mod acknowledged;
+mod against_order;
 mod by_revision;
 mod checked_range;
 pub(crate) mod follow_support;
@@ -75,6 +78,8 @@ mod response_evidence;
 mod unplaced;
 mod watch_evidence;
 
+pub(crate) use acknowledged::{KnownChanges, known_changes, wrong_keys};
+pub(crate) use against_order::against_order;
 pub(crate) use checked_range::{Bounds, CheckedRange};
 pub(crate) use order::{MismatchedField, Ordered, order};
 pub(crate) use replay::Placement;

@@ -17,6 +17,11 @@ use super::by_revision::ByRevision;
 use super::checked_range::CheckedRange;
 use super::follow_support::ambiguity::AmbiguousRevision;
 
+/// The checks that need no search. Once one of them has failed, a long search is abandoned.
+pub(crate) trait OtherChecks: std::fmt::Debug {
+    fn have_failed(&self, ops: &Ops<'_>) -> bool;
+}
+
 /// The operations of a history, grouped by role. Each is identified by its *place*, its index in `records`.
 #[derive(Debug)]
 pub(crate) struct Ops<'a> {
@@ -29,6 +34,7 @@ pub(crate) struct Ops<'a> {
     pub(crate) attached: Option<&'a BTreeMap<i64, Vec<Blob>>>,
     /// The lease timelines that an order must fit.
     pub(crate) timelines: Option<Scope<'a>>,
+    pub(crate) other_checks: Option<&'a dyn OtherChecks>,
     /// Which response fields the history records.
     pub(crate) recorded: RecordedFields,
     /// The revision of the store before the first operation.
@@ -88,6 +94,7 @@ impl<'a> Ops<'a> {
             lives: BTreeMap::new(),
             attached: None,
             timelines: None,
+            other_checks: None,
             skipped: RefCell::default(),
             recorded: RecordedFields::of(&history.origin),
             base: judged_range.base,
@@ -139,6 +146,11 @@ impl<'a> Ops<'a> {
         ops.locals = ByRevision::new(locals);
         ops.claim(&made, judged_range.until)?;
         Ok(ops)
+    }
+
+    /// Returns whether the history is illegal whatever the search finds.
+    pub(crate) fn is_decided(&self) -> bool {
+        self.other_checks.is_some_and(|checks| checks.have_failed(self))
     }
 
     /// Notes that `record` was not checked in full.

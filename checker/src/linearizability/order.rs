@@ -109,7 +109,8 @@ impl Ordered {
     }
 }
 
-/// Searches for a linearization that starts from `store`. Each attempt gets the whole budget.
+/// Searches for a linearization that starts from `store`. Each attempt that can change the verdict gets the whole
+/// budget.
 pub(crate) fn order(
     ops: &Ops<'_>,
     streams: &Streams<'_>,
@@ -152,7 +153,7 @@ fn replayed(
     // Without watchers and serializable reads there is no unreliable evidence, so one replay is enough.
     let silent = streams.watchers.is_empty() && ops.locals.all().is_empty();
     if silent || !holes && watch_evidence.top <= ops.top {
-        let unbounded = Budget { steps: u64::MAX, memory_bytes: u64::MAX };
+        let unbounded = Budget { steps: u64::MAX, memory_bytes: u64::MAX, ..budget };
         let budget = if holes { budget } else { unbounded };
         return match Replay::new(answers, store, budget).run() {
             Ending::Placed(placement) => Ordered::placed(placement, 0),
@@ -165,31 +166,40 @@ fn replayed(
             }
         };
     }
-    let mut with = FullReplayFailure::OutOfReach;
-    let mut store = store;
+    let (mut with, mut store, mut spent) = (FullReplayFailure::OutOfReach, store, 0);
     if watch_evidence.top <= ops.top + indeterminate.len() as i64 {
         let all = Input { watch_evidence: Some(&watch_evidence), ..answers };
         if serializable_reads_guide(all) {
             let led = ResponseEvidence::new(ops, indeterminate, EvidenceSource::All);
-            store = match Replay::new(Input { answer_evidence: &led, ..all }, store, budget).run() {
+            let replay = Replay::new(Input { answer_evidence: &led, ..all }, store, budget);
+            (spent, store) = match replay.run() {
                 Ending::Placed(placement) => return Ordered::placed(placement, 0),
-                Ending::Refuted(_, _, store) | Ending::Exhausted(_, _, store) => store,
+                Ending::Refuted(_, steps, store) | Ending::Exhausted(_, steps, store) => {
+                    (steps, store)
+                }
             };
         }
-        (with, store) = match Replay::new(all, store, budget).run() {
-            Ending::Placed(placement) => return Ordered::placed(placement, 0),
+        let steps;
+        (with, steps, store) = match Replay::new(all, store, budget).run() {
+            Ending::Placed(placement) => return Ordered::placed(placement, spent),
             Ending::Refuted(failure, steps, store) => {
-                (FullReplayFailure::Refuted(failure, steps), store)
+                (FullReplayFailure::Refuted(failure), steps, store)
             }
             Ending::Exhausted(failure, steps, store) => {
-                (FullReplayFailure::Exhausted(failure, steps), store)
+                (FullReplayFailure::Exhausted(failure, steps), steps, store)
             }
         };
+        spent += steps;
     }
-    let hints =
-        (matches!(with, FullReplayFailure::Refuted(..)) && !ops.goes_on).then_some(&watch_evidence);
+    // After a refutation, this search only decides which guarantee is broken.
+    let is_refuted = matches!(with, FullReplayFailure::Refuted(_));
+    let budget = if is_refuted && holes { budget.brief() } else { budget };
+    let is_guided = is_refuted || ops.is_decided();
+    let hints = (is_guided && !ops.goes_on).then_some(&watch_evidence);
     let without = Replay::new(answers, store, budget).with_hints(hints).run();
-    combine_results(ops, indeterminate, with, without)
+    let mut ordered = combine_results(ops, indeterminate, with, without);
+    ordered.steps += spent;
+    ordered
 }
 
 /// Returns whether serializable reads should guide the search, because one of them is the only evidence
@@ -225,7 +235,7 @@ pub(super) fn serializable_reads_guide(input: Input<'_, '_>) -> bool {
 enum FullReplayFailure {
     /// An event or read refers to a revision that the store cannot reach even if all indeterminate writes took effect.
     OutOfReach,
-    Refuted(Failure, u64),
+    Refuted(Failure),
     Exhausted(Failure, u64),
 }
 
@@ -242,26 +252,28 @@ fn combine_results(
             Ordered::end(verdict, steps, store).about(&failure)
         }
         (FullReplayFailure::Exhausted(failure, spent), Ending::Placed(placement)) => {
-            let mut ordered = Ordered::placed(placement, spent);
+            let mut ordered = Ordered::placed(placement, 0);
             ordered.inconclusive = Some(messages::inconclusive(ops, &failure, spent));
             ordered
         }
         (with, Ending::Placed(placement)) => {
-            let (reason, spent) = if let FullReplayFailure::Refuted(failure, spent) = with {
-                (messages::contradicted_evidence(ops, &failure), spent)
+            let reason = if let FullReplayFailure::Refuted(failure) = with {
+                messages::contradicted_evidence(ops, &failure)
             } else {
                 let reason = "a watch event or a serializable read reports a revision that the store \
                               cannot have reached";
-                ((reason.to_owned(), Vec::new()), 0)
+                (reason.to_owned(), Vec::new())
             };
-            let mut ordered = Ordered::placed(placement, spent);
+            let mut ordered = Ordered::placed(placement, 0);
             ordered.contradicted = Some(reason);
             ordered
         }
-        (FullReplayFailure::Refuted(failure, spent), Ending::Exhausted(_, steps, store)) => {
+        (FullReplayFailure::Refuted(failure), Ending::Exhausted(_, steps, store))
+            if !ops.is_decided() =>
+        {
             // No order fits all evidence, and the search over the responses alone gave up. It is a violation
             // either way: the responses contradict each other, or the watch events contradict them.
-            Ordered::end(messages::refuted(ops, indeterminate, &failure), spent + steps, store)
+            Ordered::end(messages::refuted(ops, indeterminate, &failure), steps, store)
         }
         (_, Ending::Exhausted(failure, steps, store)) => {
             Ordered::end(messages::open(ops, &failure, steps), steps, store)

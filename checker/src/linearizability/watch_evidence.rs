@@ -89,6 +89,12 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
         }
     }
 
+    /// Estimates how many comparisons [`Self::agree`] makes.
+    pub(crate) fn comparisons(&self, store: &Store, revision: i64, hole: bool) -> usize {
+        let events = 4 * self.at(revision).len();
+        if hole { events + store.changes(revision).len() * self.watchers.len() } else { events }
+    }
+
     /// Checks the changes at `revision` against the events that watchers received. If the revision is
     /// unclaimed (`hole`), its write is only a candidate, and a missing event also rules it out.
     pub(crate) fn agree(
@@ -127,8 +133,8 @@ impl<'a, 'b> WatchEvidence<'a, 'b> {
             if !covers || !watcher.wants(change.key, kind) {
                 continue;
             }
-            let mut own =
-                received.iter().filter(|(_, received)| received.watcher as usize == number);
+            let from = received.partition_point(|it| (it.1.watcher as usize) < number);
+            let mut own = received[from..].iter().take_while(|it| it.1.watcher as usize == number);
             if !own.any(|(_, received)| {
                 received.event.kind == kind && received.event.kv.key == *change.key
             }) {

@@ -42,7 +42,7 @@ fn not_older(walk: &WatcherCheck<'_, '_>, heard: &ReceivedEvent<'_, '_>) -> Foun
 #[inline]
 pub(super) fn reached(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Found {
     let revision = arrival.response.header.revision;
-    match too_new(walk.ops, walk.reach, walk.store.revision(), arrival) {
+    match too_new(walk.ops, walk.reach, arrival) {
         None => Ok(()),
         Some((what, None)) => walk.wrong(HEADER, revision, what, arrival.record),
         Some((what, Some(writer))) => {
@@ -52,14 +52,13 @@ pub(super) fn reached(walk: &WatcherCheck<'_, '_>, arrival: Arrival<'_>) -> Foun
     }
 }
 
-/// Like [`reached`], for the rejection of a create request. `top` is the last replayed revision.
+/// Like [`reached`], for the rejection of a create request.
 pub(super) fn of_refusal(
     ops: &Ops<'_>,
     reach: &RevisionTimes,
-    top: i64,
     refused: &Refused<'_>,
 ) -> Option<Violation> {
-    let (what, writer) = too_new(ops, reach, top, refused.answer)?;
+    let (what, writer) = too_new(ops, reach, refused.answer)?;
     let reason = format!("{} {what}", display::describe(refused.create));
     let evidence =
         [refused.answer.record.id, refused.create.id].into_iter().chain(writer).collect();
@@ -71,10 +70,9 @@ pub(super) fn of_refusal(
 fn too_new(
     ops: &Ops<'_>,
     reach: &RevisionTimes,
-    top: i64,
     arrival: Arrival<'_>,
 ) -> Option<(String, Option<u64>)> {
-    let revision = arrival.response.header.revision;
+    let (revision, top) = (arrival.response.header.revision, reach.top);
     let at = arrival.record.call_ns;
     let place = revision.min(top).saturating_sub(reach.first);
     let called = usize::try_from(place).ok().and_then(|place| reach.called.get(place));

@@ -4,6 +4,7 @@
 //! passes run over each watcher's responses: `self_consistency` compares the responses with each other, and
 //! `against_store` compares them with the replayed store. Only the first violation of each watcher is reported.
 
+mod acknowledged;
 mod against_store;
 mod atomic;
 mod bookmarkable;
@@ -30,7 +31,7 @@ mod revision_times;
 mod self_consistency;
 mod unique;
 
-pub(crate) use check::watches;
+pub(crate) use check::{watches, watches_without_order};
 pub(crate) use context::Watched;
 pub(crate) use coverage::examined;
 pub(crate) use event::EVENT;

@@ -7,7 +7,7 @@ use crate::history::Record;
 use crate::model::Change;
 use crate::verdict::Guarantee;
 
-const RELIABLE: &str = "watch.reliable";
+pub(super) const RELIABLE: &str = "watch.reliable";
 
 pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     name: RELIABLE,

@@ -2,6 +2,7 @@
 
 mod against_reference;
 mod ambiguous_writes;
+mod blame;
 mod branch_not_taken;
 mod brute_force_leases;
 mod brute_force_order;
@@ -9,6 +10,7 @@ mod contested_writers;
 mod follow;
 mod initial_store;
 mod legal_histories;
+mod long_search;
 mod many_lost_puts;
 mod minimal_evidence;
 mod omitted_keys;

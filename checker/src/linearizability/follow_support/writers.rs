@@ -160,8 +160,8 @@ impl Replay<'_, '_> {
 
     /// Applies write `number` and returns its changes, or `None` if it does not produce revision `hole`.
     pub(in crate::linearizability) fn effect(&mut self, number: u32, hole: i64) -> Option<Effect> {
-        self.steps += 1;
-        let done = self.store.execute(&self.indeterminate.writes[number as usize].record.request);
+        let record = self.indeterminate.writes[number as usize].record;
+        let done = self.execute(&record.request);
         if done.is_err() || self.store.revision() != hole {
             return None;
         }

@@ -70,6 +70,8 @@ impl Replay<'_, '_> {
             point.pool.retain(|number| *number != hinted);
             point.pool.insert(0, hinted);
         }
+        self.steps += 1;
+        self.visit(point.pool.len());
         if self.indeterminate.ends {
             self.drop_other_ends(&mut point.pool);
         }
@@ -113,6 +115,7 @@ impl Replay<'_, '_> {
     pub(super) fn named_candidates(&self, hole: i64) -> Option<Vec<u32>> {
         let in_time = self.in_time(hole);
         let mut pool = self.evidence(hole)?;
+        self.visit(pool.len());
         pool.retain(|number| *number < in_time && self.could_make(*number, hole));
         Some(pool)
     }
@@ -146,6 +149,7 @@ impl Replay<'_, '_> {
         let indeterminate = self.indeterminate;
         let alike = self.watch_evidence.is_none() && !self.answer_evidence.values_matter();
         let mut gathered = Gathered { hole, in_time, alike, ..Gathered::default() };
+        self.visit(indeterminate.keys() as usize + in_time as usize);
         for key in 0..indeterminate.keys() {
             let first = |list: &[u32]| list.first().is_some_and(|number| *number < in_time);
             if first(indeterminate.plain_puts(key)) {

@@ -14,13 +14,11 @@
 
 use std::collections::BTreeSet;
 
-use super::{Replay, VISITS_PER_STEP};
+use super::Replay;
+use super::work::KEY;
 use crate::history::KeyValue;
 use crate::linearizability::indeterminate::Plain;
 use crate::model::Span;
-
-/// The cost of one key lookup, in choice point visits.
-const LOOKUP: u64 = VISITS_PER_STEP / 4;
 
 impl Replay<'_, '_> {
     /// Returns which of the first `points` choice points could have affected the state of `spans` at
@@ -32,23 +30,23 @@ impl Replay<'_, '_> {
         while let Some((span, at, points)) = open.pop() {
             let from = self.last_agreement(&span, at);
             let Some(first) = self.indeterminate.first_touching(&span) else { continue };
-            looks += LOOKUP;
+            looks += KEY;
             for number in (0..points).rev() {
                 looks += 1;
                 let point = &self.choice_points[number];
                 if point.hole <= from {
                     break;
                 }
+                let mut touches = |number: &u32| {
+                    looks += self.indeterminate.writes[*number as usize].touches.len();
+                    self.indeterminate.touches(*number, &span)
+                };
                 let could = if point.narrowed {
-                    let touches = |number: &u32| self.indeterminate.touches(*number, &span);
-                    let place = point.pool.iter().position(touches);
-                    looks += place.unwrap_or(point.pool.len()) as u64;
-                    place.is_some()
+                    point.pool.iter().any(&mut touches)
                 } else {
                     first <= self.called_by[self.place(point.hole)]
                 };
-                let does =
-                    point.chosen.is_some_and(|number| self.indeterminate.touches(number, &span));
+                let does = point.chosen.as_ref().is_some_and(touches);
                 let unchanged = span.is_one()
                     && self.use_key_timelines()
                     && self.answer_evidence.unchanged_at(&span.key, point.hole);
@@ -64,7 +62,7 @@ impl Replay<'_, '_> {
                 }
             }
         }
-        self.looks.set(self.looks.get() + looks);
+        self.visit(looks + KEY * spans.len() + found.len());
         found
     }
 
@@ -85,7 +83,7 @@ impl Replay<'_, '_> {
             return i64::MIN;
         }
         let agrees = |(revision, shown): &(i64, Option<&KeyValue>)| {
-            self.looks.set(self.looks.get() + LOOKUP);
+            self.visit(KEY);
             match (shown, self.store.at(*revision).get(&span.key)) {
                 (Some(shown), Some(own)) => {
                     let mut own = own.of(&span.key);

@@ -28,7 +28,10 @@ impl Replay<'_, '_> {
         };
         let writer = key.and_then(|key| {
             let seen = match &cause {
-                Cause::Answer(place, _) => self.revision_read(*place, revision)?,
+                Cause::Answer(place, _) => {
+                    let latest = revision - i64::from(self.ops.mutator(revision) == Some(*place));
+                    revision_read(&self.ops.record(*place).request, latest)?
+                }
                 _ => revision,
             };
             let written = self.store.at(seen).get(key)?.mod_revision;
@@ -38,25 +41,22 @@ impl Replay<'_, '_> {
             };
             self.ops.mutator(written).or_else(placed).map(|place| (written, place))
         });
-        Failure { revision, cause, writer, guessed: !self.choice_points.is_empty(), held: None }
-    }
-
-    /// Returns the revision whose state a response reflects, or `None` if it may read several revisions.
-    fn revision_read(&self, place: u32, revision: i64) -> Option<i64> {
-        let latest = match self.ops.mutator(revision) {
-            Some(mutator) if mutator == place => revision - 1,
-            _ => revision,
-        };
-        match &self.ops.record(place).request {
-            Request::Range(range) if range.revision > 0 => Some(latest.min(range.revision)),
-            Request::Txn(txn) if reads_past_revision(txn) => None,
-            _ => Some(latest),
-        }
+        let guessed = !self.choice_points.is_empty();
+        Failure { revision, cause, writer, guessed, held: None, is_abandoned: false }
     }
 
     pub(super) fn last_failure(&self) -> Failure {
         let revision = self.store.revision() + 1;
         self.deepest.clone().unwrap_or_else(|| self.failure(revision, Cause::NoWriter))
+    }
+}
+
+/// Returns the revision that `request` reads when the store is at `latest`, or `None` if it may read several.
+pub(in crate::linearizability) fn revision_read(request: &Request, latest: i64) -> Option<i64> {
+    match request {
+        Request::Range(range) if range.revision > 0 => Some(latest.min(range.revision)),
+        Request::Txn(txn) if reads_past_revision(txn) => None,
+        _ => Some(latest),
     }
 }
 

@@ -81,6 +81,7 @@ impl Replay<'_, '_> {
         let hole = self.choice_points[own].hole;
         let first = demand.holes.partition_point(|other| *other <= hole);
         let last = (first + HORIZON).min(demand.holes.len());
+        self.visit(self.indeterminate.others().len().min(own + 1));
         let mut others = self.indeterminate.others().iter();
         let other = others.find(|number| self.used[**number as usize].is_none());
         let plain = other.map_or(last - first, |other| {
@@ -93,6 +94,7 @@ impl Replay<'_, '_> {
         let from = demand.jobs.partition_point(|job| job.need.by <= hole);
         let due = demand.jobs.iter().enumerate().skip(from);
         for (place, job) in due.take_while(|(_, job)| job.need.by < beyond) {
+            self.visit(job.left.clamp(1, HORIZON as i64) as usize * 4);
             let earliest = holes.partition_point(|hole| *hole <= job.need.after);
             let mut unused = self.eligible_writers(job).iter();
             for _ in 0..job.left {

@@ -39,9 +39,8 @@ impl Replay<'_, '_> {
     pub(in crate::linearizability) fn fit(&mut self, number: u32) -> Fit {
         let before = self.store.revision();
         let hole = before + 1;
-        self.steps += 1;
         let request = &self.indeterminate.writes[number as usize].record.request;
-        if self.store.execute(request).is_err() || self.store.revision() == before {
+        if self.execute(request).is_err() || self.store.revision() == before {
             return Fit::Wrong;
         }
         let mut needed: Option<Fit> = None;

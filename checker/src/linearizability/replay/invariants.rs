@@ -155,7 +155,7 @@ mod tests {
             answer_evidence: &answer_evidence,
             watch_evidence: None,
         };
-        let budget = Budget { steps: 1_000, memory_bytes: u64::MAX };
+        let budget = Budget::from(1_000);
         let mut replay = Replay::new(input, Store::default(), budget);
         assert!(replay.apply_acknowledged(2).is_ok());
         for hole in [3, 4] {

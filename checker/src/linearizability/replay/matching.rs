@@ -21,7 +21,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::{Replay, VISITS_PER_STEP};
+use super::Replay;
+use super::work::VISITS_PER_STEP;
 use crate::linearizability::follow_support::writers::Effect;
 
 /// The result of matching writes to unclaimed revisions.

@@ -17,6 +17,7 @@ mod outcome;
 mod pruning;
 mod responses;
 mod search;
+mod work;
 
 use std::cell::Cell;
 
@@ -32,12 +33,9 @@ use crate::model::Store;
 
 pub(in crate::linearizability) use choice_point::ChoicePoint;
 use demand::Demand;
+pub(super) use failure::revision_read;
 use matching::Survey;
 pub(crate) use outcome::{Cause, Ending, Failure, Placement};
-
-/// Number of choice point visits that cost as much time as one replay step. Computing one conflict set
-/// can take thousands of visits.
-const VISITS_PER_STEP: u64 = 32;
 
 /// The operations and the evidence that a replay must agree with.
 #[derive(Clone, Copy)]
@@ -86,8 +84,8 @@ pub(crate) struct Replay<'a, 'b> {
     /// The writers reserved by earlier windows that are now in use, each with its choice point.
     pub(super) claims: Vec<(Writer, usize)>,
     pub(super) steps: u64,
-    /// Number of choice points visited while computing conflict sets.
-    looks: Cell<u64>,
+    /// Work in smaller units than steps; see `work`.
+    visits: Cell<u64>,
     /// Number of candidates rejected so far.
     contradictions: u64,
     /// Number of backjumps so far.
@@ -124,7 +122,7 @@ impl<'a, 'b> Replay<'a, 'b> {
             used: vec![None; indeterminate.len()],
             claims: Vec::new(),
             steps: 0,
-            looks: Cell::new(0),
+            visits: Cell::new(0),
             contradictions: 0,
             backjumps: 0,
             reversals: 0,
@@ -145,11 +143,6 @@ impl<'a, 'b> Replay<'a, 'b> {
     /// Accepts only an order in which every lease id has a timeline.
     pub(crate) fn with_leases(self, scope: Scope<'b>, clock: &'b Clock) -> Self {
         Replay { leases: Some((scope, clock)), ..self }
-    }
-
-    /// Returns the steps so far, including conflict set computation, so that the step limit bounds run time.
-    fn spent(&self) -> u64 {
-        self.steps + self.looks.get() / VISITS_PER_STEP
     }
 
     pub(super) fn place(&self, revision: i64) -> usize {
@@ -199,6 +192,7 @@ impl<'a, 'b> Replay<'a, 'b> {
                 let deepest = self.deepest.clone();
                 let mut failure = deepest.unwrap_or_else(|| self.failure(revision, Cause::Open));
                 failure.held = (self.held > self.budget.memory_bytes).then_some(self.held);
+                failure.is_abandoned = self.is_abandoned();
                 self.store.undo_to(base);
                 return Ending::Exhausted(failure, self.spent(), self.store);
             }

@@ -49,6 +49,8 @@ pub(crate) struct Failure {
     pub(crate) guessed: bool,
     /// The bytes used by the choice points, if the memory limit was exceeded.
     pub(crate) held: Option<u64>,
+    /// Whether the search stopped because another check had failed.
+    pub(crate) is_abandoned: bool,
 }
 
 #[derive(Clone, Debug)]

@@ -1,15 +1,13 @@
 //! Applies a write and compares the model with every response and watch event at its revision.
 
 use super::outcome::Contradiction;
+use super::work::KEY;
 use super::{Cause, Replay};
 use crate::history::{Blob, PlainResponse, Record, Response};
 use crate::linearizability::indeterminate::reads;
 use crate::linearizability::unplaced::oldest_read;
 use crate::linearizability::watch_evidence::local_answer;
 use crate::model::{Mismatch, Scope, Span};
-
-/// Number of key comparisons that cost as much time as one replay step.
-const KEYS_PER_STEP: u64 = 32;
 
 impl Replay<'_, '_> {
     /// Applies the acknowledged write of `revision`, then checks the reads at that revision.
@@ -38,6 +36,7 @@ impl Replay<'_, '_> {
         };
         let hole = self.ops.mutator(revision).is_none();
         self.steps += 1;
+        self.visit(watch_evidence.comparisons(&self.store, revision, hole));
         watch_evidence.agree(ops.recorded, &self.store, revision, hole).map_err(|denied| {
             let spans = spans_of(&denied.mismatch, Vec::new);
             let cause = Cause::Event(Box::new(denied.mismatch), denied.record.id);
@@ -45,6 +44,7 @@ impl Replay<'_, '_> {
         })?;
         for (_, place) in ops.locals.at(revision) {
             self.steps += 1;
+            self.visit(KEY * ops.record(*place).response.as_ref().map_or(0, keys_shown));
             local_answer(ops, *place, self.store.now())
                 .map_err(|mismatch| self.contradiction(*place, mismatch, revision))?;
         }
@@ -54,8 +54,7 @@ impl Replay<'_, '_> {
     /// Executes a request on the model and compares the result with the recorded response.
     fn check_response(&mut self, place: u32) -> Result<(), Mismatch> {
         let record = self.ops.record(place);
-        self.steps += 1 + record.response.as_ref().map_or(0, keys_shown) / KEYS_PER_STEP;
-        match (self.store.execute(&record.request), &record.response) {
+        match (self.execute(&record.request), &record.response) {
             (Err(refusal), _) => Err(refused(refusal.text())),
             (Ok(expected), Some(got)) => self.compare(record, expected, got),
             (Ok(_), None) => Ok(()),
@@ -105,6 +104,7 @@ impl Replay<'_, '_> {
     /// Checks that the write at revision `hole` wrote every key that a response shows with that `mod_revision`.
     pub(super) fn check_keys_seen(&self, hole: i64) -> Result<(), Contradiction> {
         for seen in self.answer_evidence.at_hole(hole) {
+            self.visit(KEY);
             let kv = seen.kv;
             let now = self.store.now().get(&kv.key);
             let same = now.is_some_and(|now| {
@@ -147,9 +147,9 @@ impl Replay<'_, '_> {
 }
 
 /// Returns the number of keys returned by the ranges in `response`.
-fn keys_shown(response: &Response) -> u64 {
+fn keys_shown(response: &Response) -> usize {
     let shown = |answer| match answer {
-        PlainResponse::Range(range) => range.kvs.len() as u64,
+        PlainResponse::Range(range) => range.kvs.len(),
         PlainResponse::Put(_) | PlainResponse::DeleteRange(_) => 0,
     };
     match response {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::work::KEY;
 use super::{Cause, ChoicePoint, Replay};
 use crate::model::Span;
 
@@ -27,6 +28,7 @@ impl Replay<'_, '_> {
             let kind = self.kind(number);
             let mut by = BTreeSet::new();
             if self.is_taken(number, &mut by) {
+                self.visit(self.choice_points[own].pool.len());
                 let free =
                     |other: &&u32| **other != number && self.used[**other as usize].is_none();
                 let mut free = self.choice_points[own].pool.iter().filter(free);
@@ -41,9 +43,8 @@ impl Replay<'_, '_> {
             if self.exhausted() {
                 return Ok(()); // the caller checks the budget again
             }
-            self.steps += 1;
             let unknown = &self.indeterminate.writes[number as usize];
-            let done = self.store.execute(&unknown.record.request);
+            let done = self.execute(&unknown.record.request);
             if done.is_err() || self.store.revision() != hole {
                 self.rest_on(own, &unknown.depends);
                 continue;
@@ -93,11 +94,13 @@ impl Replay<'_, '_> {
             all.extend(unknown.touches.iter().filter(|_| *wrong).cloned());
         }
         all.extend(point.unfit_keys.iter().map(|key| Span::one(self.indeterminate.key(*key))));
+        self.visit(KEY * (all.len() + point.unfit.len()));
         all.into_iter().collect()
     }
 
     /// Records that the prior state of `spans` made a candidate of choice point `own` fail.
     fn rest_on(&mut self, own: usize, spans: &[Span]) {
+        self.visit(spans.len() * self.choice_points[own].rests_on.len());
         for span in spans {
             let point = &mut self.choice_points[own];
             if !point.rests_on.contains(span) {
@@ -178,10 +181,6 @@ impl Replay<'_, '_> {
         }
     }
 
-    pub(super) fn exhausted(&self) -> bool {
-        self.spent() > self.budget.steps || self.held > self.budget.memory_bytes
-    }
-
     pub(super) fn push_point(&mut self, point: ChoicePoint) {
         self.held += point.bytes();
         self.choice_points.push(point);
@@ -194,6 +193,7 @@ impl Replay<'_, '_> {
     }
 
     fn add_conflicts(&mut self, point: usize, conflicts: BTreeSet<usize>) {
+        self.visit(conflicts.len());
         let own = &mut self.choice_points[point];
         self.held -= own.bytes();
         own.conflicts.extend(conflicts);

@@ -75,7 +75,8 @@ fn of<T: Serialize + DeserializeOwned + PartialEq>(
 fn replacements(old: &Value) -> Vec<Value> {
     match old {
         Value::Null => {
-            vec![json!(true), json!(7), json!("a"), json!({}), json!([{}]), json!(["a"])]
+            let responses = json!([{"response_put": {}}]);
+            vec![json!(true), json!(7), json!("a"), json!({}), json!([{}]), json!(["a"]), responses]
         }
         Value::Bool(it) => vec![json!(!it)],
         Value::Number(it) => {
