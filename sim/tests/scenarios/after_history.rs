@@ -15,7 +15,8 @@ fn has_all(text: &str, expected: &[&str]) -> Result<(), Failed> {
 /// Checks that `replay` and the page show the calls, steps and members of listed steps.
 pub(super) fn are_shown() -> Result<(), Failed> {
     let dir = Workspace::new("after history")?;
-    let scenario = "title = 't'\nwhy = 'w'\ncluster.members = 1\ntraffic.duration = '1s'\n\
+    let scenario = "title = 't'\nwhy = 'w'\ncluster.members = 1\ntraffic.duration = '3s'\n\
+                    floor.ok_operations = 0\n\
                     [[fault]]\nkind = 'epilogue'\nat = '0s'\nsteps = ['proxy_outage']\n\
                     [[fault]]\nkind = 'recovery_drill'\nat = '0s'\nsteps = []\n";
     dir.write("steps.toml", scenario)?;
