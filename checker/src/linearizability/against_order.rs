@@ -5,7 +5,7 @@ use super::replay::revision_read;
 use crate::anomaly::WRONG_RESPONSE;
 use crate::display;
 use crate::history::{History, Record, RecordedFields, Role, role};
-use crate::model::{Scope, Store, differ};
+use crate::model::{Scope, Store};
 use crate::verdict::{LINEARIZABILITY, Violation};
 
 /// Returns how the response of `record` differs from an order that was found without it. `store` is the result of
@@ -43,7 +43,7 @@ pub(crate) fn against_order(
     store.undo_to(before);
     let mut expected = store.execute(&record.request).ok()?;
     RecordedFields::of(&history.origin).fade(&mut expected);
-    let mismatch = differ(&record.request, &expected, record.response.as_ref()?).err()?;
+    let mismatch = store.differ(record, &expected, record.response.as_ref()?).err()?;
     let writer = || {
         let Scope::Key(key) = &mismatch.scope else { return None };
         let written = store.at(revision_read(&record.request, before)?).get(key)?.mod_revision;

@@ -1,4 +1,4 @@
-//! The excuses of failed calls in the `mettle` crate.
+//! The excuses of failed calls and stops in the `mettle` crate.
 
 excuses! {
     /// A node's current process has had an I/O error or a full disk, or its files are damaged. In an engine, a true `buggify!`
@@ -26,4 +26,8 @@ excuses! {
     /// An engine is paused, or its disk is slow, full or failing. Only that time is deducted, and each poll of the call is a use.
     DELAYED_CALL: "delayed_call", Own, During, ["no_hang"],
     test "sim/mettle/tests/it/engine_checks.rs" a_call_is_overdue;
+
+    /// Another fault delays the node's graceful stop, or hinders a peer or a client to which it may hand over.
+    DELAYED_STOP: "delayed_stop", Own, During, ["no_hang"],
+    test "sim/mettle/tests/api/stops.rs" a_stop_must_end_in_time;
 }

@@ -2,7 +2,7 @@
 
 use mettle_checker::display::duration;
 use mettle_excuses::Failure;
-use mettle_excuses::table::EXIT_STOP_TIMEOUT;
+use mettle_excuses::table::{DELAYED_STOP, EXIT_STOP_TIMEOUT};
 use mettle_libc::ExitStatus;
 use mettle_plans::impairment::Impairment::{
     Buggified, ClockDrift, FaultyDisk, SlowDisk, Stalled, Targeted,
@@ -143,7 +143,11 @@ impl Run {
             ),
             None if is_overdue => (
                 NO_HANG,
-                is_delayed,
+                state.excuses.excuse(
+                    &DELAYED_STOP,
+                    is_delayed.then_some((member, began_ns..u64::MAX)),
+                    &Failure::at(member, self.now_ns(), NO_HANG),
+                ),
                 format!(
                     "{member} does not stop: it still runs after {}; raise `.stop_within()`, or use `.allow_hangs()`",
                     duration(self.system.rules.stop_ns)

@@ -57,7 +57,8 @@ fn a_stop_must_end_in_time() {
     fails(sim.clone(), "graceful_stop", &["m1 does not stop", "after 4 s", "idle"]);
     assert_eq!(sim.clone().allow_hangs().try_run().unwrap().waived, 1);
     let paused = short(sim, 1, &format!("{STOP}, {{ kind = 'pause', at = '1s' }}"));
-    assert!(paused.try_run().unwrap().to_string().contains("another fault disturbed it"));
+    let summary = paused.try_run().unwrap().to_string();
+    assert!(summary.contains("another fault disturbed it") && summary.contains("delayed_stop ×"));
 }
 
 #[test]
