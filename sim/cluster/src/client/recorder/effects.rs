@@ -35,7 +35,7 @@ impl Recorder {
                 (Request::LeaseGrant(_), Some(Response::LeaseGrant(lease))) => ids.push(lease.id),
                 (Request::LeaseGrant(grant), _) => ids.push(grant.id),
                 (Request::LeaseRevoke(lease), Some(Response::LeaseRevoke(_))) => {
-                    ids.retain(|id| *id != lease.id)
+                    ids.retain(|id| *id != lease.id);
                 }
                 _ => {}
             }
