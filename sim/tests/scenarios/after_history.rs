@@ -36,8 +36,8 @@ pub(super) fn shrinks(bug: &str, left: &str, event: &str) -> Result<(), Failed> 
     let dir = Workspace::new(&format!("after history {bug}"))?;
     let plan = root().join(format!("scenarios/planted/plans/{bug}.json"));
     dir.write("plan.json", &std::fs::read_to_string(plan)?)?;
-    let run = |seed| format!("run plan.json --seed {seed} --plant {bug} --report-dir report");
-    (1..=64).find(|seed| dir.run(&run(seed), 1).is_ok()).ok_or("no seed catches the bug")?;
+    let run = |seed: u64| format!("run plan.json --seed {seed} --plant {bug} --report-dir report");
+    (1..=64).find(|seed| dir.run(&run(*seed), 1).is_ok()).ok_or("no seed catches the bug")?;
     has_all(&dir.run("shrink report --report-dir shrunk", 1)?.out, &[left])?;
     has_all(&dir.run("why shrunk", 1)?.out, &["before the violation", event])?;
     dir.remove()

@@ -4,6 +4,7 @@ use mettle_world::member::Member;
 
 use crate::client::Client;
 use crate::phase::attempt::{Attempt, RETRY_NS};
+#[cfg(madsim)]
 use crate::show::Show as _;
 
 impl Attempt<'_> {

@@ -189,7 +189,9 @@ impl Drill {
         let Some(steps) = listed else { return self.draw_incidents().await };
         self.settle().await?;
         for Step { name, position } in steps {
-            position.into_iter().for_each(|it| self.stream.seek(it));
+            if let Some(position) = position {
+                self.stream.seek(position);
+            }
             Box::pin(self.incident(name)).await?;
             if name != "grow" {
                 self.settle().await?;

@@ -8,6 +8,7 @@ use mettle_kinds::{Declaration, STEPS_KEY};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Fault, Group, Target};
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::tape::Step;
 use serde_json::json;
 
 use super::super::search::{Part, Smallest};
@@ -97,8 +98,8 @@ pub(in super::super) fn idle(from: &Smallest, duration_ns: u64) -> Option<Plan> 
     plan.duration_ns = plan.duration_ns.min(duration_ns);
     let tape = plan.tape.as_mut()?;
     // The first operation of the users enables authentication.
-    let mut set_up = tape.steps.iter().find(|it| it.is_access()).cloned();
-    set_up.iter_mut().for_each(|it| it.at_ns = 0);
+    let set_up = tape.steps.iter().find(|it| it.is_access());
+    let set_up = set_up.map(|it| Step { at_ns: 0, ..it.clone() });
     (tape.steps, tape.watches, tape.skipped) = (Vec::from_iter(set_up), Vec::new(), Vec::new());
     Some(without(&plan, &[]))
 }
