@@ -55,12 +55,13 @@ fn operations(verdict: &Verdict) -> String {
 /// Counts the checks that had cases, and names their families. Those of no family go by the first part of their id.
 fn checks(verdict: &Verdict) -> String {
     let all = examined(verdict);
-    let has_cases =
-        |name: &&str| *name != OTHER_FAMILY && all.iter().any(|it| family(it.id) == *name);
-    let others = all.iter().filter(|it| family(it.id) == OTHER_FAMILY);
-    let others: BTreeSet<&str> = others.filter_map(|it| Some(it.id.split_once('.')?.0)).collect();
-    let names = FAMILIES.iter().map(|(name, _)| *name).filter(has_cases);
-    let names: Vec<&str> = names.chain(others).collect();
+    let names = all.iter().filter_map(|it| match family(it.id) {
+        OTHER_FAMILY => it.id.split_once('.').map(|(first, _)| first),
+        family => Some(family),
+    });
+    let mut left: BTreeSet<&str> = names.collect();
+    let mut names: Vec<&str> = FAMILIES.iter().filter_map(|(name, _)| left.take(*name)).collect();
+    names.extend(left);
     let passed = all.iter().filter(|it| it.found == 0).count();
     format!("{passed} passed{}{}", if names.is_empty() { "" } else { ": " }, names.join(", "))
 }

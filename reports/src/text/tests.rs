@@ -33,6 +33,7 @@ fn a_pass_leads_with_what_was_checked() {
     verdict.plants = vec!["R2".to_owned(), "C1@m2".to_owned()];
     verdict.seen.extend([(CHECKED_OPERATIONS.to_owned(), 56), ("planted R2".to_owned(), 1)]);
     let cases = [("linearizability", 56), ("proxy.permissions", 2), ("auth.denied", 0)];
+    verdict.examined.extend(["recovery.drill", "backup.state"].map(|name| (name.to_owned(), 1)));
     verdict.examined.extend(cases.map(|(name, cases)| (name.to_owned(), cases)));
     let reasons = ["a", "b", "c", "d", "e"].map(str::to_owned);
     let reasons = [format!("{HISTORY_SKIPS}headers (1)")].into_iter().chain(reasons);
@@ -42,7 +43,7 @@ fn a_pass_leads_with_what_was_checked() {
         PASS  faults/leader-partition  seed 7  planted R2 C1@m2
           operations 1224 sent: 56 ok and checked, 1148 ok but NOT checked, 3 failed, 17
                      of unknown outcome
-          checks     3 passed: keys, leases, proxy
+          checks     5 passed: keys, leases, recovery, proxy
           planted    the code of R2 was reached, but no check failed
           planted    the code of C1@m2 was never reached
           not checked a
