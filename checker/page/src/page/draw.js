@@ -133,7 +133,7 @@ const inkOf = (fault) => ink[fault.family] ?? ink.quiet;
 
 function drawFault(fault) {
   const row = rows.faults[fault.track], left = toX(fault.start);
-  if (!row) return;
+  if (!row?.h) return;
   const right = Math.max(toX(fault.end), left + 3);
   if (right < GUTTER || left > view.width) return;
   const colour = inkOf(fault), words = fault.words + " " + fault.target, strength = strengthOf(fault);
@@ -401,7 +401,7 @@ function drawArrival(record, x, y, heavy) {
 
 function drawNames() {
   const right = GUTTER - 10;
-  if (rows.faults.length) text("faults", right, rows.faults[0].y + 9, ink.quiet, "right");
+  if (rows.faults.some((row) => row.h)) text("faults", right, rows.faults[0].y + 9, ink.quiet, "right");
   rows.topics.forEach((row, at) => row.h && text(topicRows[at].name, right, row.y + 9, ink.quiet, "right"));
   pen.font = "600 " + FONT;
   rows.members.forEach((row, at) => row.h && text("m" + members[at].number, right, row.y + row.h / 2, ink.ink, "right"));

@@ -12,9 +12,9 @@ function pack() {
     const name = (fault.words.length + fault.target.length + 3) * 6.8 / scale();
     const until = fault.end - fault.start >= name ? fault.end : fault.end + name;
     const free = tracks.findIndex((last) => last.until <= fault.start);
-    if (free >= 0) tracks[free].fault.next = fault;
-    Object.assign(fault, { track: free < 0 ? tracks.length : free, next: null });
-    tracks[fault.track] = { until, fault };
+    if (free >= 0) tracks[free].next = fault;
+    Object.assign(fault, { track: free < 0 ? tracks.length : free, next: null, until });
+    tracks[fault.track] = fault;
   }
   return tracks.length;
 }
@@ -27,12 +27,19 @@ function isNeeded(lane, at) {
   }
   return false;
 }
+const hasFaultInView = (track) => (view.dragging && rows.faults[track]?.h > 0)
+  || faults.some((fault) => fault.track === track && fault.until >= view.from && fault.start <= view.to);
 /** Folds the rows that are empty in the visible range. During a drag none folds, so that the rows stay in place. */
 function fold() {
   const set = (row, isEmpty) => { row.folded = isEmpty && (row.folded || !view.dragging); };
   lanes.forEach((lane, at) => set(lane, !isNeeded(lane, at)));
   // Members beyond the plan's, such as those of a drill, have a row only from their first start.
   for (const member of members.slice(RUN.members)) set(member, member.was[0]?.at > view.to);
+  // Beside those, the plan's members are of no interest once they are stopped for good.
+  const hasLater = members.slice(RUN.members).some((member) => member.isUsed && !member.folded);
+  for (const member of members.slice(0, RUN.members)) {
+    set(member, hasLater && member.down.some((down) => down.topic && down.start <= view.from && down.end >= RUN.end));
+  }
   for (const row of topicRows) {
     set(row, row.topic !== "proxy" && !row.notes.some((note) => note.end >= view.from && note.start <= view.to));
   }
@@ -46,8 +53,8 @@ function layout() {
   const put = (h, gap = 0) => { const row = { y, h }; y += h + gap; return row; };
   const time = axis === "time";
   rows.phase = time && run.traffic_end_ns !== null && run.traffic_end_ns < RUN.end ? put(15) : null;
-  rows.faults = time ? Array.from({ length: pack() }, () => put(18, 3)) : [];
-  y += rows.faults.length ? 9 : 0;
+  rows.faults = time ? Array.from({ length: pack() }, (_, track) => hasFaultInView(track) ? put(18, 3) : put(0)) : [];
+  y += rows.faults.some((row) => row.h) ? 9 : 0;
   rows.members = time ? members.map(({ isUsed, folded }) => !isUsed || folded ? put(0) : put(run.roles.length ? 26 : 20, view.spread ? 44 : run.progress.length ? 16 : 4)) : [];
   rows.topics = time ? topicRows.map(({ tracks, folded }) => folded ? put(0) : put(tracks.length * TRACK_HEIGHT, 4)) : [];
   y += rows.members.length ? 9 : 0;
