@@ -130,7 +130,8 @@ fn the_page_shows_times_if_all_operations_have_them_on_one_clock() {
             .lines()
             .zip(times)
             .map(|(line, ns)| line.replace('}', &format!(" :time {ns}}}")));
-        let directory = directory("times", &[("history.edn", &Vec::from_iter(timed).join("\n"))]);
+        let directory =
+            directory("times", &[("history.edn", &timed.collect::<Vec<_>>().join("\n"))]);
         let page = directory.join("page.html");
         expect(&directory, &["--html", page.to_str().expect("UTF-8")], 0, "legal");
         std::fs::read_to_string(page).expect("test file I/O succeeds")
