@@ -31,7 +31,6 @@ use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember};
 use crate::phase::{self, Stage};
 use crate::sabotage::leak;
 use crate::target::{ToolRun, Tools};
-use crate::transcript::Transcript;
 use crate::{action, workload};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -296,7 +295,7 @@ fn outcome(spec: &RunSpec, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.consequences.extend(run.ledger.take_counters());
         outcome.timeline.stops = exits;
         describe_members(run, &mut outcome);
-        describe_later_phases(run, &mut outcome);
+        describe_spares(run, &mut outcome);
         outcome.facts = run.observer.take_facts();
     }
     outcome.trace = trace.take_lines();
@@ -314,10 +313,9 @@ fn describe_members(run: &RunContext, outcome: &mut Outcome) {
     outcome.timeline.messages = run.observer.take_messages();
 }
 
-/// Adds the parts of the epilogue and the drills to the timeline, and the roles and progress of the drills' members.
-fn describe_later_phases(run: &RunContext, outcome: &mut Outcome) {
+/// Adds the roles and progress of the drills' members to the timeline.
+fn describe_spares(run: &RunContext, outcome: &mut Outcome) {
     let mut standings = run.observer.spare_standings();
     outcome.timeline.roles.extend(standings.take_roles());
     outcome.timeline.progress.extend(standings.take_progress());
-    outcome.timeline.faults.extend(Transcript::of(run.model()).parts());
 }

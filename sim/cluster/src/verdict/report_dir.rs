@@ -49,9 +49,11 @@ pub(crate) fn write(
         None => drop(std::fs::remove_file(folder.join(Manifest::FILE))),
     }
     file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
-    let timeline = Timeline { placed, end_ns: super::end_ns(run), ..timeline(outcome) };
+    let transcript = Transcript::of(ledger.model());
+    let mut timeline = Timeline { placed, end_ns: super::end_ns(run), ..timeline(outcome) };
+    timeline.faults.extend(transcript.parts());
     let mut annotations = ledger.model().annotations();
-    annotations.extend(Transcript::of(ledger.model()).annotations());
+    annotations.extend(transcript.annotations());
     let page =
         html::annotated_page(spec.plan(), history, verdict, &timeline, commands, &annotations);
     file("index.html", &|out| out.write_all(page.as_bytes()))

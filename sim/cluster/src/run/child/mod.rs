@@ -22,6 +22,7 @@ use mettle_world::trace::{InspectOptions, Keep, Trace};
 use super::{Options, Subject};
 use crate::error::HarnessError;
 use crate::outcome::Violation;
+use crate::transcript::Transcript;
 use crate::verdict::invariant::{Broken, Evidence};
 use crate::verdict::{self, Finished, STEPS, report_dir};
 pub use result::{ChildResult, FaultActivation, Judged};
@@ -146,7 +147,8 @@ fn run_and_check(
         // The verdict is valid even if the report cannot be written.
         report_dir::write(report, run, placed, &verdict, &commands).err()
     });
-    let strikes = outcome.timeline.faults.into_iter().map(|span| FaultActivation {
+    let spans = outcome.timeline.faults.into_iter().chain(Transcript::of(ledger.model()).parts());
+    let strikes = spans.map(|span| FaultActivation {
         id: span.id,
         target: span.target,
         start_ns: span.start_ns,
