@@ -165,8 +165,12 @@ mod tests {
 
     #[test]
     fn a_directory_includes_its_plans() {
-        let plans = saved_plans("faults").unwrap();
-        assert!(plans.iter().any(|(path, _)| path.ends_with("faults/dropped-call.json")));
+        let plans = saved_plans("regressions").unwrap();
+        assert!(
+            plans
+                .iter()
+                .any(|(path, _)| path.ends_with("regressions/unmounted-after-growing.json"))
+        );
         assert!(saved_plans("smoke").unwrap().is_empty());
     }
 }
