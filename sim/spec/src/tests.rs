@@ -79,7 +79,7 @@ fn the_reader_rejects_invalid_parameters() {
         ("pauses = '0..9'", "write a range within 1..50"),
         ("pause = 3", "unknown key `pause`"),
         ("gap = '0s'", "`gap` is zero"),
-        ("suspends = 1", "not true or false"),
+        ("suspends = 1", "must be true or false"),
         ("order = 'random'", "in_turn"),
     ] {
         let error = stutter(keys, 1).unwrap_err();
