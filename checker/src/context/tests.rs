@@ -127,8 +127,7 @@ fn an_alarm_excuses_its_own_error_after_its_cause() {
 
 /// Returns the grant of a lease for 2 s, and a put with it.
 fn leased_put() -> Vec<Record> {
-    let granted =
-        LeaseGrantResponse { header: Some(header(1)), id: 7, ttl: 2, ..Default::default() };
+    let granted = LeaseGrantResponse { header: Some(header(1)), id: 7, ttl: 2 };
     let grant = called(0, Request::LeaseGrant(LeaseGrantRequest { id: 7, ttl: 2 }));
     let mut write = put(1, "", 2);
     let Request::Put(request) = &mut write.request else { unreachable!() };
