@@ -8,7 +8,7 @@ excuses! {
 
     /// One of several nodes was wiped, and may be unable to rejoin. A cluster with an intact quorum must still serve some calls.
     WIPED_NODE: "wiped_node", Any, FromThenOn, ["no_error", "no_hang"],
-    test "sim/mettle/tests/it/cluster_checks.rs" a_wiped_node_excuses_errors_but_no_outage;
+    test "sim/mettle/tests/it/cluster_checks.rs" a_wiped_node_excuses_no_outage;
 
     /// A cluster is starting, has a fault, or [recovers](../any-system.md#what-a-fault-explains) from a fault, an exit or
     /// a change of leader.
@@ -17,7 +17,7 @@ excuses! {
 
     /// A client has not found the leader yet, and tries each follower once.
     LEADER_SEARCH: "leader_search", Any, During, ["no_error"],
-    test "sim/mettle/tests/it/cluster_checks.rs" a_client_may_search_for_the_leader;
+    test "sim/mettle/tests/it/cluster_checks.rs" leader_search_ends_once_the_client_has_found_it;
 
     /// After a fault, a client may meet one stale connection to each node, and try each follower once.
     STALE_CONNECTION: "stale_connection", Any, During, ["no_error", "no_hang"],

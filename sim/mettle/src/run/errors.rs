@@ -98,8 +98,11 @@ impl Run {
             attempt.step.purpose == Purpose::Final && !(is_error && self.system.is_engine());
         let check = if failed == Failed::Timeout { NO_HANG } else { NO_ERROR };
         let failure = &Failure::new(0_u64, attempt.began_ns..=self.world.now_ns(), check);
-        let is_of_disk = !is_repeated && self.disks_excuse(state, failure);
-        if is_repeated || is_of_disk && (self.plan.members == 1 || self.may_stop(state)) {
+        // With an intact quorum, a refusal needs no excuse, and a long series of them has none.
+        let may_stop = self.plan.members == 1 || self.may_stop(state);
+        let is_of_disk =
+            !is_repeated && (is_error || may_stop) && self.disks_excuse(state, failure);
+        if is_repeated || is_of_disk && may_stop {
             state.service.refusals = [None; 2];
         } else if is_of_disk || !is_error || self.recovery_excuses(state, failure) {
             self.count_refusal(state, attempt, failed);

@@ -114,6 +114,10 @@ fn a_client_may_search_for_the_leader() {
         .unwrap();
     assert!(summary.errors > 0 && summary.waived == 0, "{summary}");
     assert!(summary.to_string().contains("leader_search ×"), "{summary}");
+}
+
+#[test]
+fn leader_search_ends_once_the_client_has_found_it() {
     let has_found_it = cluster(Quirk::FailsReads, "").recover_within(Duration::from_millis(1));
     fails(has_found_it, "no_error", &["internal error"]);
 }
@@ -136,14 +140,19 @@ fn a_steady_cluster_must_reply() {
     assert!(summary.to_string().contains("stale_connection ×"), "{summary}");
 }
 
+fn wiped(quirk: Quirk) -> Sim {
+    cluster(quirk, "{ kind = 'wipe', target = 'm3', at = '100ms' }")
+        .recover_within(Duration::from_secs(1))
+}
+
 #[test]
-fn a_wiped_node_excuses_errors_but_no_outage() {
-    let wiped = |quirk| {
-        cluster(quirk, "{ kind = 'wipe', target = 'm3', at = '100ms' }")
-            .recover_within(Duration::from_secs(1))
-    };
+fn a_wiped_node_excuses_errors() {
     let summary = wiped(Quirk::FailsReads).try_run().unwrap();
     assert!(summary.to_string().contains("wiped_node ×"), "{summary}");
+}
+
+#[test]
+fn a_wiped_node_excuses_no_outage() {
     fails(wiped(Quirk::Refuses), "no_error", &["did not happen"]);
 }
 
