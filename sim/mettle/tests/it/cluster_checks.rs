@@ -141,7 +141,7 @@ fn a_steady_cluster_must_reply() {
 }
 
 fn wiped(quirk: Quirk) -> Sim {
-    cluster(quirk, "{ kind = 'wipe', target = 'm3', at = '100ms' }")
+    cluster(quirk, "{ kind = 'wipe', target = 'm3', at = '100ms', for = '100ms' }")
         .recover_within(Duration::from_secs(1))
 }
 
