@@ -37,7 +37,9 @@ pub(crate) fn review(history: &History, found: &mut Findings, run: Run<'_>, step
     let name = found.suspect.unwrap_or(LINEARIZABILITY);
     let Some(mut violation) = found.violation(name).cloned() else { return };
     let named = first_named(history, &violation);
-    let mut trials = Trials::new(history, run, name == LINEARIZABILITY, steps);
+    // A wrong event that another check reports instead has not disappeared.
+    let is_event = named.is_some_and(|index| history.records[index].request.op().is_watch());
+    let mut trials = Trials::new(history, run, name == LINEARIZABILITY && !is_event, steps);
     let (culprits, first) = match found.suspect {
         Some(_) => trials.blame(named),
         None => (Vec::new(), None),

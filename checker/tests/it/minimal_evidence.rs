@@ -116,6 +116,6 @@ fn evidence_needs_each_response() {
 
 #[test]
 fn evidence_without_writes_needs_each_read() {
-    let sizes = smallest(16, 160, true);
+    let sizes = smallest(24, 160, true);
     assert!(sizes.iter().sum::<usize>() > 5 && sizes[2] > 0, "{sizes:?}");
 }

@@ -249,9 +249,9 @@ fn junit_has_a_case_for_each_history_and_check() {
     let xml = std::fs::read_to_string(&report).expect("test file I/O succeeds");
     let counted = |what: &str| xml.matches(what).count();
     let cases = counted("<testcase ");
-    assert!(xml.contains(&format!("tests=\"{cases}\" failures=\"1\" errors=\"3\"")), "{xml}");
-    // Checks that need the order of writes cannot run without one, and count as errors too.
-    assert_eq!((counted("<failure "), counted("<error "), counted("<testsuite ")), (1, 3, 1));
+    assert!(xml.contains(&format!("tests=\"{cases}\" failures=\"1\" errors=\"2\"")), "{xml}");
+    // The wrong read does not keep the checks that need the order of writes from running.
+    assert_eq!((counted("<failure "), counted("<error "), counted("<testsuite ")), (1, 2, 1));
     let words = ["junit-&lt;broken&gt;&amp;.ndjson", "nothing to check", "name=\"watch.unique\"/>"];
     for word in words {
         assert!(xml.contains(word), "{word}: {xml}");

@@ -297,4 +297,8 @@ const UNREACHED: &[(&str, &str)] = &[
         "the event that arrived too early is reported first",
     ),
     ("operations, then", "needs a minimal contradiction of nine operations"),
+    (
+        "the search for an order was stopped, because the history breaks another guarantee",
+        "the terminal shows that other violation",
+    ),
 ];
