@@ -150,7 +150,7 @@ fn selected(run: &RunContext) -> Vec<(Step, &'static Session)> {
         match listed.iter().find(|it| it.name == name) {
             Some(step) if is_met(run) => selected.push((*step, session)),
             Some(_) => {
-                run.model().not_checked(format!("the epilogue's test {name}, which needs {need}"))
+                run.model().not_checked(format!("the epilogue's test {name}, which needs {need}"));
             }
             None => {}
         }

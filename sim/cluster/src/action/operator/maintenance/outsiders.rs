@@ -83,7 +83,7 @@ pub(super) fn classify(run: &RunContext, markers: &Markers, ack: &Ack, listed: &
     match proof(markers, ack.call_ns) {
         Some(proof) if listed.contains(&key(proof.number)) => admit(run, ack.member),
         Some(_) => {
-            run.model().update_outsider(ack.member, |it| it.diverged_ns = Some(ack.return_ns))
+            run.model().update_outsider(ack.member, |it| it.diverged_ns = Some(ack.return_ns));
         }
         None => {}
     }
