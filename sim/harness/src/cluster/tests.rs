@@ -171,7 +171,7 @@ fn an_old_copy_explains_one_rejection_and_no_other_exit() {
         }
         let explained: Vec<_> = cluster.exits().iter().map(|it| it.explained).collect();
         assert_eq!(explained, [false, true, false]);
-        let excuses: Vec<_> = story.observer.model().excuses().counts().collect();
+        let excuses: Vec<_> = story.observer.inner().model().excuses().counts().collect();
         assert!(excuses.contains(&("exit_old_copy", 1)), "{excuses:?}");
     });
 }

@@ -112,7 +112,9 @@ mod tests {
 
     fn ended(lines: &[&str], may_be_damaged: bool) -> Ended {
         let mut output = Output::default();
-        lines.iter().for_each(|line| output.add(0, line));
+        for line in lines {
+            output.add(0, line);
+        }
         output.explain(0, ExitStatus::Code(2), may_be_damaged)
     }
 
