@@ -18,8 +18,8 @@ only the members, the interval and the errors in its row. An error is the id of 
 A *use* is a failure that was accepted, or a case that was skipped. A verdict counts them on its line `excused`, and as
 `excuse NAME` under `seen` in `verdict.json`. `--json` has the counts as `excuses`, and a sweep's as `coverage.excuses`.
 
-The simulator takes a member's release from its `Status`. `mettle-check` excuses a deviation only with `--server-release`, or
-in a history that the simulator wrote.
+The simulator takes a member's release from its `Status`. For any other history, `mettle-check` takes it from
+`--server-release`, and assumes 3.7 by default.
 ";
 
 fn all() -> impl Iterator<Item = &'static Excuse> {

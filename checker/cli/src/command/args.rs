@@ -86,7 +86,8 @@ pub(crate) struct Args {
     /// Errors to accept as legitimate, because the recorded cluster has auth, a quota, or a corrupt member
     #[arg(long, value_delimiter = ',', value_name = "REFUSAL")]
     believe: Vec<Believe>,
-    /// The release of etcd that was recorded, such as 3.7.1. Its known deviations are excused, and counted
+    /// The release of etcd that was recorded, such as 3.7.1. Its known deviations are excused, and counted [default: that
+    /// in a simulator's history, or else 3.7]
     #[arg(long, value_name = "VERSION", value_parser = releases)]
     pub(crate) server_release: Option<Releases>,
     /// Members were replaced during the recording, so the member id behind an address may change
@@ -165,6 +166,11 @@ impl Args {
         let memory_bytes = self.options().memory_bytes;
         let most = Limits::default();
         Limits { line_bytes: most.line_bytes.min(memory_bytes / 4), memory_bytes, ..most }
+    }
+
+    /// Returns the releases for a history that names none. It may come from the newest, so that must not fail.
+    pub(crate) fn releases(&self) -> Releases {
+        self.server_release.clone().or_else(|| Releases::all("3.7")).unwrap_or_default()
     }
 }
 

@@ -51,11 +51,9 @@ impl Checked {
                     context.releases = args.server_release.clone().unwrap_or(context.releases);
                     context.check(history, &args.options()).0
                 }
-                (Recording::Etcd { history, .. }, None) => args
-                    .server_release
-                    .clone()
-                    .unwrap_or_default()
-                    .examine(history, &args.options()),
+                (Recording::Etcd { history, .. }, None) => {
+                    args.releases().examine(history, &args.options())
+                }
                 (Recording::Log(log), _) => {
                     Examination::new(log.check(&args.options()), log.not_checked.clone())
                 }

@@ -91,8 +91,8 @@ fn followed(path: &Path, args: &Args) -> Result<Followed, ReadError> {
         window: WINDOW,
         ..FollowOptions::default()
     };
-    let mut follower = Follower::new(reader.origin().clone(), options)
-        .with_releases(args.server_release.clone().unwrap_or_default());
+    let mut follower =
+        Follower::new(reader.origin().clone(), options).with_releases(args.releases());
     let progress = Progress::new(&name, 1, 1);
     let mut whole = false;
     while let Some(line) = reader.next_line() {

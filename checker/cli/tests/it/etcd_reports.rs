@@ -148,7 +148,7 @@ fn a_read_of_keys_only_may_omit_the_lease_in_etcd_3_7() {
         (&["--server-release=3.7", "--follow", "--until-end"], 0, "keys_only_lease ×1"),
         (&["--server-release=3.6.14"], 1, "lease"),
         (&["--server-release=new"], 4, "expected a version"),
-        (&[], 1, "lease"),
+        (&[], 0, "excused: keys_only_lease ×1"),
     ];
     for (flags, code, words) in cases {
         expect_of("keys-only", &history(keys_only, 0), flags, code, words);
