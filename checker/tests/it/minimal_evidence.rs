@@ -99,7 +99,7 @@ fn needed(history: &History, found: &Violation, writes: bool) {
     assert!(broken(&all), "{found:?}");
     for id in &found.evidence {
         let record = history.records.iter().find(|record| record.id == *id);
-        if writes && record.is_some_and(changed) {
+        if record.is_some_and(|it| it.outcome == Outcome::Unknown || writes && changed(it)) {
             continue; // A write is listed only to explain what a read should have returned.
         }
         let rest = found.evidence.iter().copied().filter(|other| other != id);
