@@ -100,6 +100,9 @@ struct Furthest<S> {
 /// Maximum number of rejected candidates to report.
 const MAX_REJECTED: usize = 1_000;
 
+/// Listing this many candidates costs about as much as a step.
+const CANDIDATES_PER_STEP: u64 = 32;
+
 impl<'a, M: Model> Search<'a, M> {
     fn new(
         model: &'a M,
@@ -313,6 +316,8 @@ impl<'a, M: Model> Search<'a, M> {
                 *other = entry;
             }
         }
+        // A queue's drain is thousands of concurrent calls, and listing them then takes most of the time.
+        self.steps += all.len() as u64 / CANDIDATES_PER_STEP;
         // Entry indexes are in time order, so they can serve as timestamps.
         let key = |entry: &u32| {
             let hint = self.model.order_hint(&self.calls[self.list.op(*entry)].op);

@@ -3,15 +3,22 @@
 //! A violation is a failure. Inconclusive checks and unreadable files are errors, so that they do not count as passes.
 //! The report contains no times, so the same histories and build always produce the same bytes.
 
+use std::collections::BTreeMap;
+
 use mettle_checker::Verdict;
 use mettle_checker::build::Build;
+use mettle_checker::verdict::LINEARIZABILITY;
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
 use super::checked::Checked;
 
 /// Collects test cases for the report.
 #[derive(Default)]
-pub(crate) struct Junit(Vec<Case>);
+pub(crate) struct Junit {
+    cases: Vec<Case>,
+    /// What was not checked in each file.
+    skipped: BTreeMap<String, String>,
+}
 
 impl Junit {
     /// Adds the test cases for one history.
@@ -30,17 +37,25 @@ impl Junit {
         };
         match &checked.outcome {
             Err(error) => {
-                self.0.push(case("input", Status::Error(problem("input", &error.to_string()))));
+                self.cases.push(case("input", Status::Error(problem("input", &error.to_string()))));
             }
-            Ok((_, mettle_checker::Examination { report, .. })) => {
-                self.0.extend(report.checks.iter().map(|it| case(it.name, status(&it.verdict))));
+            Ok((_, mettle_checker::Examination { report, skipped })) => {
+                let lines: Vec<_> =
+                    skipped.lines().map(|it| format!("not checked: {it}")).collect();
+                self.skipped
+                    .extend((!lines.is_empty()).then(|| (checked.file.clone(), lines.join("\n"))));
+                self.cases
+                    .extend(report.checks.iter().map(|it| case(it.name, status(&it.verdict))));
             }
         }
     }
 
     /// Returns the whole document.
     pub(crate) fn document(&self) -> String {
-        let suite = Suite { name: "mettle-check".to_owned(), cases: self.0.clone() };
-        junit::document("mettle-check", &Build::current().long(), &[suite])
+        let suite = Suite { name: "mettle-check".to_owned(), cases: self.cases.clone() };
+        let output = |case: &Case| {
+            self.skipped.get(&case.class).filter(|_| case.name == LINEARIZABILITY).cloned()
+        };
+        junit::document_with_output("mettle-check", &Build::current().long(), &[suite], &output)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use mettle_search::Call;
 use mettle_search::append::AppendOp;
 use mettle_search::register::RegisterOp;
 
@@ -16,6 +17,11 @@ pub(super) trait Role {
 
     /// Whether it may change the value.
     fn writes(&self) -> bool;
+
+    /// Whether it leaves no trace of earlier writes.
+    fn overwrites(&self) -> bool {
+        false
+    }
 }
 
 impl Role for RegisterOp {
@@ -26,6 +32,10 @@ impl Role for RegisterOp {
     fn writes(&self) -> bool {
         matches!(self, RegisterOp::Write(_) | RegisterOp::Cas(..))
     }
+
+    fn overwrites(&self) -> bool {
+        !self.reads()
+    }
 }
 
 impl Role for AppendOp {
@@ -35,6 +45,10 @@ impl Role for AppendOp {
 
     fn writes(&self) -> bool {
         !self.reads()
+    }
+
+    fn overwrites(&self) -> bool {
+        matches!(self, AppendOp::Put(_))
     }
 }
 
@@ -48,20 +62,34 @@ impl Role for SetOp {
     }
 }
 
-/// Counts the writes after whose return no successful read of their key began. `all` is in call order.
+/// Counts the writes after whose return no successful read of their key began, and those that were overwritten before
+/// any read could see them. `all` is in call order.
 pub(super) fn writes<Op: Role>(all: &Keyed<Op>) -> usize {
-    let mut last_read: BTreeMap<&str, u64> = BTreeMap::new();
-    let mut count = 0;
-    for (key, logged) in all.iter().rev() {
-        let call = &logged.call;
-        let Some(returned) = call.returned else { continue };
-        let read = last_read.get(&key[..]).copied();
-        count += usize::from(call.op.writes() && read.is_none_or(|at| at < returned));
-        if read.is_none() && call.op.reads() {
-            last_read.insert(key, call.call);
-        }
+    let mut keys: BTreeMap<&str, Vec<(&Call<Op>, u64)>> = BTreeMap::new();
+    for (key, logged) in all {
+        keys.entry(key).or_default().extend(logged.call.returned.map(|at| (&logged.call, at)));
     }
-    count
+    keys.values().map(|calls| of_key(calls)).sum()
+}
+
+fn of_key<Op: Role>(calls: &[(&Call<Op>, u64)]) -> usize {
+    // For each index, the latest return of a read before it, and the earliest of an overwrite from it on.
+    let (mut read_until, mut overwritten_by) =
+        (vec![None; calls.len() + 1], vec![u64::MAX; calls.len() + 1]);
+    for (index, (call, returned)) in calls.iter().enumerate() {
+        read_until[index + 1] = read_until[index].max(call.op.reads().then_some(*returned));
+    }
+    for (index, (call, returned)) in calls.iter().enumerate().rev() {
+        let own = if call.op.overwrites() { *returned } else { u64::MAX };
+        overwritten_by[index] = overwritten_by[index + 1].min(own);
+    }
+    let first_after = |at: u64| calls.partition_point(|(call, _)| call.call <= at);
+    let last_read = calls.iter().rfind(|(call, _)| call.op.reads()).map(|(call, _)| call.call);
+    let is_unread = |(call, returned): &&(&Call<Op>, u64)| {
+        let visible_until = overwritten_by[first_after(*returned)];
+        last_read < Some(*returned) || read_until[first_after(visible_until)] < Some(call.call)
+    };
+    calls.iter().filter(|(call, _)| call.op.writes()).filter(is_unread).count()
 }
 
 /// Counts the enqueues whose value no dequeue returned.

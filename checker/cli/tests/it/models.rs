@@ -96,7 +96,8 @@ fn writes_that_nothing_read_later_are_counted() {
     let failed_read = edn("1 invoke read nil; 1 fail read nil; 1 invoke read nil; 1 info read nil");
     let concurrent = edn("1 invoke read nil; 0 invoke add 1; 0 ok add 1; 1 ok read []");
     for (model, text, count) in [
-        ("register", sequential("write 1; write 2; read nil -> 2"), 0),
+        ("register", sequential("write 1; read nil -> 1; write 2; read nil -> 2"), 0),
+        ("register", sequential("write 1; write 2; read nil -> 2"), 1),
         ("register", sequential("write 1; write 2") + &failed_read, 2),
         ("register", sequential("write [1 1]; write [2 1]; read [2 nil] -> [2 1]"), 1),
         ("cas-register", sequential("write 1; cas [1 2]"), 1),
