@@ -9,18 +9,29 @@ use crate::error::Diagnostic;
 pub(crate) const TOP_LEVEL: &str = "the scenario";
 
 /// Common words, and the keys or parts of keys that say the same.
-const SYNONYMS: [(&str, &str); 17] = [
-    ("auth authentication authorization rbac users roles permissions locks", "access"),
+const SYNONYMS: [(&str, &str); 22] = [
+    (
+        "auth authentication authorization rbac user users password roles permissions locks",
+        "access",
+    ),
     ("duration length lasts lasting time downtime", "for duration"),
+    ("until end heal recover restart_after", "for"),
+    ("backend storage", "redb"),
+    ("qps", "rate"),
+    ("concurrency threads", "clients"),
+    ("set write", "put"),
     ("start time when begin at", "at delay"),
     ("wait", "delay after"),
     ("interval period repeat", "every pace"),
     ("count repeats repeat", "times"),
-    ("node nodes servers size member members host on to", "members member target"),
+    (
+        "node nodes servers size member members voters host on to target who victim",
+        "members member target",
+    ),
     ("type action fault", "kind"),
     ("timeout", "deadline"),
-    ("witness", "arbiter"),
-    ("learners", "replicas"),
+    ("witness witnesses", "arbiter"),
+    ("learner learners", "replicas"),
     ("latency delay", "base"),
     ("get read", "range"),
     ("delete del", "delete_range"),
@@ -116,11 +127,23 @@ pub(super) fn explain(
     let elsewhere = known.iter().filter(|it| it.table != table && !allowed.contains(&it.key));
     let candidates = here.chain(elsewhere.map(|it| (it.key, Some(&*it.table), it.description)));
     let ranked = candidates.filter_map(|(key, other, description)| {
-        let rank = compare(wrong, key, description)?;
+        // The keys of other tables, and above all those of faults, match many words by chance.
+        let is_of_fault = other.is_some_and(|it| it.contains("fault")) && !table.contains("fault");
+        let rank = match compare(wrong, key, description)? {
+            Match::Described if other.is_some() => return None,
+            Match::Parts(_) if is_of_fault => return None,
+            Match::Meaning if is_of_fault => Match::Parts(0),
+            rank => rank,
+        };
         let order = (rank, other.is_none(), key == wrong);
         Some(((std::cmp::Reverse(order), parts(key).len()), rank, key, other))
     });
-    match ranked.min_by_key(|it| it.0) {
+    let best = ranked.min_by_key(|it| it.0);
+    // The right key in the wrong table is likelier than a similar spelling.
+    let is_misplaced = best.is_some_and(|(_, rank, key, _)| rank == Match::Meaning && key == wrong);
+    let complaint =
+        if is_misplaced { Diagnostic { nearest: None, ..complaint } } else { complaint };
+    match best {
         Some((_, rank, key, None)) if rank == Match::Meaning || complaint.nearest.is_none() => {
             Diagnostic { nearest: Some(key.to_owned()), ..complaint }
         }

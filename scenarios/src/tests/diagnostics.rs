@@ -124,6 +124,9 @@ fn the_remedy_for_a_guessed_key_names_the_right_one() {
         ("[[fault]]\nkind = 'kill'\nmember = 2", "`target`?"),
         ("[[operation]]\nat = '1s'\nget = { key = 'a' }", "`range`?"),
         ("[network]\nloss = 3", "`loss` in [[fault]], as its `kind`?"),
+        ("[[fault]]\nkind = 'kill'\nuntil = '3s'", "`for`?"),
+        ("[traffic]\ncache = true", "`cache_clients`?"),
+        ("learner = 1", "`replicas`?"),
         ("zzz = 1", "replace it with an allowed key"),
         ("arbiter = true", "write 0 or 1"),
     ];
