@@ -23,6 +23,15 @@ pub fn below(folder: &Path) -> Result<Vec<PathBuf>, LoadError> {
     Ok(files)
 }
 
+/// Returns whether a search of a directory skips this entry: it is hidden, or has a crate's sources, builds or reports.
+#[doc(hidden)]
+pub fn is_passed_over(path: &Path) -> bool {
+    let is_of_crate = || path.with_file_name("Cargo.toml").exists();
+    path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'))
+        || path.ends_with("src") && is_of_crate()
+        || path.ends_with("target") && (is_of_crate() || path.join("reports").is_dir())
+}
+
 fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), LoadError> {
     let unreadable = |reason: std::io::Error| LoadError::Unreadable {
         file: folder.display().to_string(),
@@ -30,13 +39,12 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), LoadError> {
     };
     for entry in std::fs::read_dir(folder).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();
-        let hidden = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
-        if hidden || path.ends_with("src") || path.ends_with("target") {
+        if is_passed_over(&path) {
             continue;
         }
         if path.is_dir() {
             walk(&path, files)?;
-        } else if path.extension().is_some_and(|ending| ending == "toml")
+        } else if path.extension().is_some_and(|ending| ending.eq_ignore_ascii_case("toml"))
             && path.file_name().is_some_and(|name| name != "Cargo.toml")
         {
             files.push(path);

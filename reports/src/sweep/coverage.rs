@@ -25,6 +25,8 @@ pub struct Coverage {
     pub(super) runs_with_several_members: u64,
     /// The runs with a "not checked" note other than the history checker's skip counts.
     pub(super) runs_not_fully_checked: u64,
+    /// The runs with each kind of such a note.
+    not_checked: BTreeMap<String, u64>,
     /// Client operations of any outcome.
     pub(super) operations: u64,
     pub(super) checks: BTreeMap<String, CheckTotals>,
@@ -50,8 +52,12 @@ impl Coverage {
         let Operations { ok, fail, unknown } = verdict.operations;
         self.runs += 1;
         self.runs_with_several_members += several;
-        self.runs_not_fully_checked +=
-            u64::from(verdict.not_checked().any(|it| !it.starts_with(HISTORY_SKIPS)));
+        let notes = verdict.not_checked().filter(|it| !it.starts_with(HISTORY_SKIPS));
+        let subjects: BTreeSet<&str> = notes.map(subject).collect();
+        self.runs_not_fully_checked += u64::from(!subjects.is_empty());
+        for subject in subjects {
+            *self.not_checked.entry(subject.to_owned()).or_default() += 1;
+        }
         self.operations += ok + fail + unknown;
         verdict.excuses().into_iter().for_each(|(name, uses)| self.add_excuse(name, uses));
         let mut columns = BTreeMap::from([(RUNS, 1)]);
@@ -84,6 +90,9 @@ impl Coverage {
         self.runs += other.runs;
         self.runs_with_several_members += other.runs_with_several_members;
         self.runs_not_fully_checked += other.runs_not_fully_checked;
+        for (subject, runs) in &other.not_checked {
+            *self.not_checked.entry(subject.clone()).or_default() += runs;
+        }
         self.operations += other.operations;
         other.excuses.iter().for_each(|(name, uses)| self.add_excuse(name, *uses));
         for (id, totals) in &other.checks {
@@ -169,6 +178,12 @@ impl Coverage {
                 "not checked: parts of {}",
                 count(self.runs_not_fully_checked as usize, "run")
             ));
+            let mut subjects = Vec::from_iter(&self.not_checked);
+            subjects.sort_by_key(|(_, runs)| std::cmp::Reverse(**runs));
+            let largest = subjects.into_iter().take(GAPS_SHOWN);
+            lines.extend(largest.map(|(subject, runs)| {
+                format!("  in {}: {subject}", count(*runs as usize, "run"))
+            }));
         }
         lines.extend(mettle_excuses::listed(&self.excuses).map(|it| format!("excused: {it}")));
         if !gaps.is_empty() {
@@ -178,6 +193,13 @@ impl Coverage {
         }
         lines
     }
+}
+
+/// Returns what a note says was not checked, without its times, members and reasons.
+fn subject(note: &str) -> &str {
+    let Some(end) = note.find(|it: char| it.is_ascii_digit() || it == ':') else { return note };
+    let endings = [", from ", " of m", " m", " "];
+    endings.iter().find_map(|it| note[..end].strip_suffix(it)).unwrap_or(&note[..end])
 }
 
 fn describe([feature, with, column]: [&str; 3]) -> String {

@@ -32,7 +32,7 @@ pub(crate) struct SweepArgs {
     /// Start no more runs after this many failures
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) max_failures: Option<u64>,
-    /// Start no more runs after this many hours, such as 0.5; the sweep passes if no run failed
+    /// Start no more runs after this many hours, such as 0.5; the sweep passes if no run failed and each scenario had one
     #[arg(long, value_name = "H", value_parser = hours)]
     pub(crate) hours: Option<f64>,
     /// Number of parallel runs [default: one per core]

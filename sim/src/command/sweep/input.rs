@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use mettle_scenarios::catalog::FOLDER;
+use mettle_scenarios::catalog::{FOLDER, is_passed_over};
 use mettle_scenarios::file::is_plan;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario, name_of};
@@ -112,8 +112,7 @@ fn find_json(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), HarnessEr
     let unreadable = |cause| HarnessError::Path { path: directory.to_owned(), cause };
     for entry in std::fs::read_dir(directory).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();
-        let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if name.starts_with('.') || ["src", "target"].contains(&&*name) {
+        if is_passed_over(&path) {
             continue;
         }
         if path.join("verdict.json").is_file() {

@@ -48,6 +48,8 @@ pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessErr
     let mut tally =
         Tally::new(args.shard.share(all), seeds.span().start).with_junit(args.junit.as_ref());
     tally.listed = seeds.has_gaps().then(|| seeds.to_string());
+    let first_runs = pairs(inputs.len(), seeds.clone(), args.shard).take(inputs.len());
+    tally.unrun = first_runs.map(|(input, _)| inputs[input].name.clone()).collect();
     // Overwrite the JUnit file now, so that a killed sweep does not leave an earlier passing result behind.
     tally.write_junit(args.junit.as_ref())?;
     let page = output::page_path(args.report_dir.as_deref(), args.shard);

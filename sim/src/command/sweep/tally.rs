@@ -2,7 +2,7 @@
 
 mod summary;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::PathBuf;
 
@@ -38,6 +38,8 @@ pub(super) struct Tally {
     seeds: Range<u64>,
     /// The value of `--seeds`, if it is not a single range.
     pub(super) listed: Option<String>,
+    /// The scenarios that have had no run yet.
+    pub(super) unrun: BTreeSet<String>,
     stopped: Option<Stopped>,
     repeated: u64,
     ok_operations: u64,
@@ -94,6 +96,7 @@ impl Tally {
     /// Counts one run.
     pub(super) fn add(&mut self, ended: &RunRecord) -> Placement {
         self.runs += 1;
+        self.unrun.remove(&ended.scenario);
         self.runs_of_everything += u64::from(ended.scenario == EVERYTHING);
         self.seeds.end = self.seeds.end.max(ended.seed.saturating_add(1));
         self.repeated += u64::from(ended.repeated);
@@ -132,12 +135,23 @@ impl Tally {
             ))
         } else if self.runs == 0 {
             Some("the sweep made no runs".to_owned())
+        } else if let Some(unrun) = self.unrun() {
+            Some(unrun)
         } else if !missing.is_empty() {
             Some(format!("required coverage is missing: {}", missing.join(", ")))
         } else {
             (!without_effect.is_empty())
                 .then(|| format!("faults that never had an effect: {}", without_effect.join(", ")))
         }
+    }
+
+    /// Names the scenarios that the time limit left without a run.
+    fn unrun(&self) -> Option<String> {
+        let first = self.unrun.first().filter(|_| self.left() == 0 && self.runs > 0)?;
+        Some(format!(
+            "the time ended before any run of {}, such as {first}",
+            count(self.unrun.len() as u64, "scenario")
+        ))
     }
 
     fn count(&mut self, verdict: &Verdict) {
@@ -233,6 +247,7 @@ impl Tally {
         Summary {
             runs: self.runs,
             left: self.left(),
+            unrun: self.unrun(),
             seeds: self
                 .listed
                 .clone()

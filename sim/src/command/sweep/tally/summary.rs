@@ -22,6 +22,8 @@ pub(in super::super) struct Summary {
     pub(super) runs: u64,
     /// Number of requested runs that were not executed; 0 if `--hours` stopped the sweep.
     pub(super) left: u64,
+    #[serde(skip)]
+    pub(super) unrun: Option<String>,
     /// The seeds that were run, in the syntax of `--seeds`.
     pub(super) seeds: String,
     /// The reason why the sweep stopped early, if it did.
@@ -82,6 +84,7 @@ impl Summary {
         if self.runs == 0 {
             lines.push("unknown: the sweep made no runs".to_owned());
         }
+        lines.extend(self.unrun.iter().map(|it| format!("unknown: {it}")));
         if self.left > 0 {
             lines.push(format!("  not started: {}", count(self.left, "run")));
         }
@@ -91,6 +94,10 @@ impl Summary {
                 count(self.repeated, "run")
             ));
         }
+        lines.push(format!(
+            "  checked for linearizability: {} of the {} successful operations; {} sent",
+            self.checked_operations, self.ok_operations, self.sent_operations,
+        ));
         for fault in &self.faults {
             let FaultCount { name, armed, fired, effect, skipped } = fault;
             let skipped = match skipped {
@@ -110,10 +117,6 @@ impl Summary {
         }
         lines.extend(self.coverage.lines().iter().map(|line| format!("  {line}")));
         lines.extend(self.unreached.lines(self.runs).iter().map(|line| format!("  {line}")));
-        lines.push(format!(
-            "  checked for linearizability: {} of the {} successful operations; {} sent",
-            self.checked_operations, self.ok_operations, self.sent_operations,
-        ));
         lines.push(format!(
             "  {} ok; {:.0} runs per core-hour, {:.1} simulated seconds per CPU-second, peak {:.0} MB",
             count(self.ok_operations, "operation"),

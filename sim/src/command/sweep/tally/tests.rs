@@ -108,6 +108,16 @@ fn a_sweep_without_runs_is_unknown() {
 }
 
 #[test]
+fn a_time_limit_may_not_leave_out_a_scenario() {
+    let (mut tally, run) = (Tally::new(2, 7), judged(Status::Pass, 1));
+    tally.unrun = [run.scenario.clone(), "last".to_owned()].into();
+    tally.add(&run);
+    tally.stop(Stopped::Hours(0.5));
+    assert_eq!(tally.exit_code(), 3);
+    assert!(tally.summary().page().contains("before any run of 1 scenario, such as last"));
+}
+
+#[test]
 fn a_sweep_stopped_by_its_time_limit_passes() {
     let mut tally = Tally::new(1000, 5);
     tally.add(&judged(Status::Pass, 1));
