@@ -157,12 +157,18 @@ impl Output {
         causes.fold(fatal.to_owned(), |text, (_, line)| format!("{text} | {}", line.trim()))
     }
 
-    /// Returns the lines that were printed together, just before the exit.
+    /// Returns the lines that were printed together, just before the exit. A process goes on after a warning, so that
+    /// counts only if the exit follows it at once.
     fn last_message(&self, now_ns: u64) -> String {
-        let end_ns = self.last.back().map_or(0, |(at_ns, _)| *at_ns);
-        let is_part = |at_ns: u64| end_ns <= at_ns + MESSAGE_NS && now_ns <= end_ns + RECENT_NS;
-        let lines: Vec<_> =
-            self.last.iter().filter(|it| is_part(it.0)).map(|it| summary(&it.1)).collect();
+        let Some((end_ns, last)) = self.last.back() else { return String::new() };
+        let is_part = |(at_ns, line): &&(u64, String)| {
+            let is_minor =
+                ["warn", "warning", "info", "debug"].iter().any(|it| has_level(line, it));
+            *end_ns <= at_ns + MESSAGE_NS
+                && now_ns <= end_ns + RECENT_NS
+                && (!is_minor || line == last && now_ns <= at_ns + MESSAGE_NS)
+        };
+        let lines: Vec<_> = self.last.iter().filter(is_part).map(|it| summary(&it.1)).collect();
         let first = lines.iter().rposition(|it| begins_with(it, "error: ")).unwrap_or(0);
         lines[first..].join(" | ")
     }

@@ -83,6 +83,14 @@ fn an_error_that_the_process_survived_is_not_its_fatal_message() {
 }
 
 #[test]
+fn a_warning_is_the_fatal_message_only_if_the_exit_follows_at_once() {
+    let warning = "WARN write: EIO";
+    ends(warning, 1, Ending::Exit, warning);
+    ends(&format!("{warning}\nlease lost\n"), 1, Ending::Exit, "lease lost");
+    assert_eq!(printed(&format!("{warning}\n")).fatal_message(SECOND / 2, Some(1)).text, "");
+}
+
+#[test]
 fn a_line_has_a_limit() {
     assert_eq!(printed(&"€".repeat(9000)).fatal_message(0, None).text.len(), 16_383);
 }

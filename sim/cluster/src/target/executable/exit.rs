@@ -12,6 +12,9 @@ const REASON_CHARS_MAX: usize = 400;
 /// What etcd logs when it learns of its removal. It then shuts down, without a fatal line.
 const REMOVED: [&str; 2] = ["removed from the cluster", "permanently removed"];
 
+/// How long that shutdown may take, even with the longest pause that a swarm draws (ns).
+const SHUTDOWN_NS: u64 = 30_000_000_000;
+
 /// The fatal messages of a member that is not yet, or no longer, in its cluster's member list.
 const NOT_A_MEMBER: [&str; 3] =
     ["failed to find local ID", "cannot fetch cluster info", "error validating peerURLs"];
@@ -34,25 +37,18 @@ const DAMAGE: [&str; 14] = [
     "rejects this member",
 ];
 
-/// bbolt has no checksums and no logger. It reports a damaged page by calling `panic`, with one of these messages.
-const DAMAGED_PAGE: [&str; 5] = [
-    "panic: freepages: failed to get all reachable pages",
-    "panic: assertion failed: Page expected to be",
-    "panic: assertion failed: page ",
-    "panic: invalid page type",
-    "panic: invalid freelist page",
-];
-
 /// The lines that matter for an exit.
 #[derive(Default)]
 pub(super) struct Output {
     lines: exits::Output,
-    is_removed: bool,
+    /// When it first logged its removal (ns).
+    removed_ns: Option<u64>,
 }
 
 impl Output {
     pub(super) fn add(&mut self, now_ns: u64, line: &str) {
-        self.is_removed |= REMOVED.iter().any(|it| line.contains(it));
+        self.removed_ns =
+            self.removed_ns.or(REMOVED.iter().any(|it| line.contains(it)).then_some(now_ns));
         self.lines.add_line(now_ns, line);
     }
 
@@ -69,7 +65,7 @@ impl Output {
             _ => ("exit".to_owned(), None),
         };
         let message = self.lines.fatal_message(now_ns, code);
-        let cause = match code.map(|_| self.cause(&message)) {
+        let cause = match code.map(|_| self.cause(now_ns, &message)) {
             Some(Cause::Lost(FileClass::Any)) if !may_be_damaged => Cause::Own,
             cause => cause.unwrap_or(Cause::Own),
         };
@@ -81,14 +77,13 @@ impl Output {
         }
     }
 
-    fn cause(&self, FatalMessage { text, ending }: &FatalMessage) -> Cause {
+    fn cause(&self, now_ns: u64, FatalMessage { text, ending }: &FatalMessage) -> Cause {
         match ending {
-            Ending::Panic if DAMAGED_PAGE.iter().any(|it| text.starts_with(it)) => {
-                Cause::Lost(FileClass::Any)
-            }
             Ending::Panic => Cause::Own,
             _ if reported_disk_error(text).is_some() => Cause::Error(FileClass::Any),
-            Ending::Exit if self.is_removed => Cause::Lost(FileClass::Wal),
+            Ending::Exit if self.removed_ns.is_some_and(|ns| now_ns <= ns + SHUTDOWN_NS) => {
+                Cause::Lost(FileClass::Wal)
+            }
             _ if mentions(text, &NOT_A_MEMBER) || mentions(text, &REMOVED) => {
                 Cause::Lost(FileClass::Wal)
             }
@@ -142,10 +137,9 @@ mod tests {
     #[test]
     fn only_a_plan_with_damage_expects_a_report_of_it() {
         let wal = r#"{"level":"fatal","msg":"discovery failed","error":"walpb: crc mismatch"}"#;
-        for lines in [&[wal][..], &["panic: invalid page type: 4: 0", STACK]] {
-            assert_eq!(ended(lines, true).cause, Cause::Lost(FileClass::Any));
-            assert_eq!(ended(lines, false).cause, Cause::Own);
-        }
+        assert_eq!(ended(&[wal], true).cause, Cause::Lost(FileClass::Any));
+        assert_eq!(ended(&[wal], false).cause, Cause::Own);
+        assert_eq!(ended(&["panic: invalid page type: 4: 0", STACK], true).cause, Cause::Own);
     }
 
     #[test]
