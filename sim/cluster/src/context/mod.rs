@@ -124,7 +124,12 @@ impl RunContext {
         member: Member,
     ) {
         let receiver = client.serving(member);
-        if receiver != member && !client.is_indirect() {
+        if client.is_indirect() {
+            if self.spec.floor.traffic.contains_key(Floor::WRITTEN_OPERATIONS) {
+                let what = "the `member` of the scripted requests that went through the proxy";
+                self.model().not_checked(what.to_owned());
+            }
+        } else if receiver != member {
             let is_arbiter = self.spec.arbiter() == Some(member.into());
             let cause = if is_arbiter { "the arbiter" } else { "not in the cluster" };
             let miss = script::Miss::Redirected;

@@ -17,7 +17,11 @@ pub(crate) enum Miss {
     Unserved,
     /// It is a write without a response. The final reads still check whether it took effect.
     Indeterminate,
+    /// It is a watch that was not created.
+    Unwatched,
 }
+
+const UNANSWERED: [Miss; 3] = [Miss::Unserved, Miss::Indeterminate, Miss::Unwatched];
 
 #[derive(Debug, Default)]
 pub(crate) struct Script(Mutex<State>);
@@ -65,9 +69,14 @@ impl Script {
     /// Returns the reasons why the run did not test the script `tape`.
     pub(crate) fn objections(&self, tape: &Tape) -> Vec<String> {
         let (redirected, elsewhere) = self.list(&[Miss::Redirected]);
-        let (failed, failures) = self.list(&[Miss::Unserved, Miss::Indeterminate]);
-        let is_vacuous =
-            failed == tape.steps.len() + tape.watches.len() && self.list(&[Miss::Unserved]).0 > 0;
+        let (unwatched, _) = self.list(&[Miss::Unwatched]);
+        let (failed, failures) = self.list(&UNANSWERED);
+        // A watch has nothing to deliver if no operation succeeded.
+        let is_vacuous = if tape.steps.is_empty() {
+            unwatched == tape.watches.len()
+        } else {
+            failed - unwatched == tape.steps.len() && self.list(&[Miss::Unserved]).0 > 0
+        };
         let reasons = [
             (redirected > 0).then(|| format!("the script did not run as written: {elsewhere}")),
             is_vacuous.then(|| format!("no scripted request succeeded: {failures}")),
@@ -77,7 +86,7 @@ impl Script {
 
     /// Returns a note on the requests that got no response, if there are any.
     pub(crate) fn unanswered(&self) -> Option<String> {
-        let (failed, failures) = self.list(&[Miss::Unserved, Miss::Indeterminate]);
+        let (failed, failures) = self.list(&UNANSWERED);
         (failed > 0).then(|| format!("scripted requests without a response: {failures}"))
     }
 }
@@ -99,7 +108,7 @@ mod tests {
             !script.objections(&tape).is_empty()
         };
         assert!(!objects(&[]) && !objects(&[Miss::Unserved]));
-        assert!(objects(&[Miss::Redirected]));
+        assert!(objects(&[Miss::Redirected]) && !objects(&[Miss::Unserved, Miss::Unwatched]));
         assert!(objects(&[Miss::Unserved, Miss::Indeterminate]));
         assert!(!objects(&[Miss::Indeterminate; 2]), "the final reads check both writes");
     }

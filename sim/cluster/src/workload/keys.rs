@@ -264,7 +264,6 @@ impl Lane {
                     run.observer.happened(&RunEvent::Written);
                 }
             }
-            CallResult::Refused(_) if own_doing => {}
             CallResult::Refused(error)
                 if called.outcome == Outcome::Fail
                     && !NOT_TAKEN.iter().any(|(_, text)| *text == error.message) => {}
@@ -280,6 +279,7 @@ impl Lane {
                 let miss = if is_open { Miss::Indeterminate } else { Miss::Unserved };
                 run.missed(miss, format_args!("operation {name} at {member}: {}", error.code));
             }
+            CallResult::Refused(_) if own_doing => {}
             CallResult::NeverSent(_) | CallResult::Refused(_) => {
                 self.backoff_ns = self.move_on(member, operation.name.ordinal) * MILLISECOND;
             }

@@ -19,7 +19,7 @@ pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, call
     match (&called.ending, aim) {
         (CallResult::Answered(_), StepPurpose::Refusal) => {
             recorder.looked(checks::MALFORMED_REJECTED);
-            let (op, text) = (request.op().name(), format!("{request:?}"));
+            let (op, text) = (request.op().name(), mettle_checker::display::request(request));
             let reason = format!("a malformed {op} that etcd rejects was accepted: {text:.300}");
             recorder.broken(Breach { rule: checks::MALFORMED_REJECTED, reason, at_ns });
         }

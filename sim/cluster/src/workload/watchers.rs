@@ -109,7 +109,7 @@ async fn listen(
     run.note_redirection(format_args!("a watch"), client, member);
     let progress = client.listen(session, |_| {}).await;
     if !progress.iter().any(|it| it.created) {
-        run.missed(Miss::Unserved, format_args!("a watch at {member} was not created"));
+        run.missed(Miss::Unwatched, format_args!("a watch at {member} was not created"));
     }
     // `zip` drops the watchers that were not yet created when the stream ended.
     let watched = opening.requests.iter().map(|it| it.request.clone()).zip(progress).collect();

@@ -66,7 +66,7 @@ pub fn without_quiet_period(
     if scenario.floor.faults_fired.is_none() && !scenario.faults.is_empty() {
         plan.floor.traffic.insert(Floor::WRITTEN_FAULTS.to_owned(), scenario.faults.len() as u64);
     }
-    if scenario.floor.ok_operations.is_none()
+    if scenario.floor.ok_operations != Some(0)
         && scenario.tape.as_ref().is_some_and(|it| !it.steps.is_empty() || !it.watches.is_empty())
     {
         plan.floor.traffic.insert(Floor::WRITTEN_OPERATIONS.to_owned(), 1);
