@@ -7,7 +7,5 @@ use crate::fault::Kind;
 
 /// Returns the needs of a kind of action.
 pub fn of(kind: &Kind) -> Vec<Need> {
-    let of_damage: &[Need] =
-        if kind.damages { &[Need::OneHistory, Need::IdleOperator] } else { &[] };
-    [kind.needs, of_damage].concat()
+    kind.needs.to_vec()
 }

@@ -9,8 +9,9 @@ mod tests;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::ops::{Range, RangeInclusive};
 
-use mettle_excuses::{Excuse, Failure, Uses, table};
+use mettle_excuses::{Cause, Excuse, Failure, Uses, table};
 use serde::{Deserialize, Serialize};
 
 use crate::access::{self, AccessHistory};
@@ -21,6 +22,8 @@ use crate::rejection::refusals;
 use crate::skipped::Skip;
 use crate::{Check, ClusterSettings, Examination, Options, Releases, Report, Skipped, Verdict};
 pub use epoch::{Epoch, Outsider};
+
+const NEW_ID: &str = "new member id at an address";
 
 /// The circumstances of a complete recording: one in which no other client wrote.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,10 +42,19 @@ pub struct Context {
     pub clock_gain_ns: u64,
     /// Whether a machine may have had several member ids.
     pub replaced: bool,
+    /// Limits `replaced` to these machines, each from a time on (ns), unless it is empty.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub replaced_from_ns: BTreeMap<u64, u64>,
     /// The time from which "database space exceeded" is a legal error (ns).
     pub quota_from_ns: Option<u64>,
     /// The time from which "corrupt cluster" is a legal error (ns).
     pub corrupt_from_ns: Option<u64>,
+    /// Limits `quota_from_ns` to these periods (ns), unless it is empty.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub quota_periods_ns: Vec<Range<u64>>,
+    /// Limits `corrupt_from_ns` to these periods (ns), unless it is empty.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub corrupt_periods_ns: Vec<Range<u64>>,
     /// The epochs, each of which is checked by itself. If empty, the history is one epoch.
     pub epochs: Vec<Epoch>,
     /// The prefix of the keys that [`epochs::check`] follows across epochs.
@@ -95,21 +107,7 @@ impl Context {
             let verdict = crate::sufficient(&report.figures);
             add(&mut report, Check { name: crate::verdict::ASSUMPTIONS, verdict, examined: 0 });
         }
-        let alarms =
-            [(table::NO_SPACE, self.quota_from_ns), (table::CORRUPT_ALARM, self.corrupt_from_ns)];
-        for (excuse, from_ns) in alarms {
-            let Some(from_ns) = from_ns else { continue };
-            let unexcused = history
-                .records
-                .iter()
-                .filter(|it| is_unexcused(it, &excuse, from_ns, skipped.uses()));
-            let check = refusals(unexcused, &self.settings(options));
-            let check = crate::check::conclude(
-                vec![Check { examined: 0, ..check }],
-                crate::Figures::default(),
-            );
-            merge(&mut report, check);
-        }
+        self.check_alarms(history, options, &mut report, skipped.uses());
         if let Some(prefix) = &self.marker_prefix {
             let lists_markers = |record: &&Record| {
                 record
@@ -132,6 +130,39 @@ impl Context {
         (Examination::new(report, skipped), times)
     }
 
+    /// Checks the errors of alarms that lie outside the scope of their excuses.
+    fn check_alarms(
+        &self,
+        history: &History,
+        options: &Options,
+        report: &mut Report,
+        uses: &mut Uses,
+    ) {
+        for (excuse, from_ns, periods) in [
+            (table::NO_SPACE, self.quota_from_ns, &self.quota_periods_ns),
+            (table::CORRUPT_ALARM, self.corrupt_from_ns, &self.corrupt_periods_ns),
+        ] {
+            let Some(from_ns) = from_ns else { continue };
+            let mut periods = periods.clone();
+            periods.extend(periods.is_empty().then_some(from_ns..u64::MAX));
+            let unexcused =
+                history.records.iter().filter(|it| is_unexcused(it, &excuse, &periods, uses));
+            add_alone(report, refusals(unexcused, &self.settings(options)));
+        }
+    }
+
+    /// Returns the headers' check of the records that no replacement can explain.
+    fn check_kept_ids(&self, history: &History) -> Check {
+        let causes = || {
+            self.replaced_from_ns.iter().map(|(member, ns)| Cause::from((*member, *ns..u64::MAX)))
+        };
+        let is_kept = |record: &&Record| {
+            let failure = Failure::new(record.member, time_of(record), NEW_ID);
+            !causes().any(|cause| table::REPLACED_MEMBER.covers(&cause, &failure))
+        };
+        headers(&history.records.iter().filter(is_kept).cloned().collect::<Vec<_>>(), false)
+    }
+
     /// Checks one epoch.
     fn examine(&self, history: &History, options: &Options) -> Examination {
         let (mut within, mut uses) = (*options, Uses::default());
@@ -142,9 +173,10 @@ impl Context {
         let mut excuses = |excuse: &Excuse, error: &str| {
             uses.excuse(excuse, [(0_u64, 0..u64::MAX)], &Failure::at(0_u64, 0, error))
         };
-        within.cluster.replaced |= self.replaced
+        let has_new_ids = self.replaced
             && headers(&history.records, false).verdict != Verdict::Legal
-            && excuses(&table::REPLACED_MEMBER, "new member id at an address");
+            && excuses(&table::REPLACED_MEMBER, NEW_ID);
+        within.cluster.replaced |= has_new_ids;
         if self.clock_gain_ns > 0
             && history.records.iter().any(|it| it.request.op().is_lease())
             && excuses(&table::FAST_CLOCK, "early expiry")
@@ -154,6 +186,9 @@ impl Context {
         }
         let mut examination = self.releases.examine(history, &within);
         examination.skipped.uses().merge(&uses);
+        if has_new_ids && !self.replaced_from_ns.is_empty() {
+            add_alone(&mut examination.report, self.check_kept_ids(history));
+        }
         examination
     }
 
@@ -172,12 +207,21 @@ impl Context {
 }
 
 /// Returns whether a record has the error of an alarm, but lies outside the scope of its excuse.
-fn is_unexcused(record: &Record, excuse: &Excuse, from_ns: u64, uses: &mut Uses) -> bool {
+fn is_unexcused(record: &Record, excuse: &Excuse, periods: &[Range<u64>], uses: &mut Uses) -> bool {
     let Some(Response::Error(error)) = &record.response else { return false };
-    let time = record.call_ns..=record.return_ns.unwrap_or(u64::MAX);
-    let failure = Failure::new(record.member, time, &error.message);
+    let failure = Failure::new(record.member, time_of(record), &error.message);
     excuse.errors.iter().any(|it| error.message.ends_with(it))
-        && !uses.excuse(excuse, [(0_u64, from_ns..u64::MAX)], &failure)
+        && !uses.excuse(excuse, periods.iter().map(|it| (0_u64, it.clone())), &failure)
+}
+
+fn time_of(record: &Record) -> RangeInclusive<u64> {
+    record.call_ns..=record.return_ns.unwrap_or(u64::MAX)
+}
+
+/// Adds the result of a check whose cases the report has already counted.
+fn add_alone(report: &mut Report, check: Check) {
+    let checks = vec![Check { examined: 0, ..check }];
+    merge(report, crate::check::conclude(checks, crate::Figures::default()));
 }
 
 fn merge(report: &mut Report, part: Report) {

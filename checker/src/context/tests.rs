@@ -104,7 +104,7 @@ fn an_outsider_is_excused_only_for_its_own_calls_in_its_period() {
 }
 
 #[test]
-fn an_alarm_excuses_its_own_error_after_its_cause() {
+fn an_alarm_excuses_its_own_error_while_it_may_be_raised() {
     let refused = |code: &str, message: &str| {
         let error = RpcError { code: code.to_owned(), message: format!("etcdserver: {message}") };
         [put(0, "a", 2), called(1, put(1, "b", 3).request).failed(15, error)]
@@ -115,7 +115,10 @@ fn an_alarm_excuses_its_own_error_after_its_cause() {
     let corrupt_from = |ns| Context { corrupt_from_ns: Some(ns), ..Context::default() };
     assert_eq!(excuses(&quota_from(15), &full), Some(vec![("no_space", 1)]));
     assert_eq!(excuses(&corrupt_from(15), &corrupt), Some(vec![("corrupt_alarm", 1)]));
+    let quota_until = |ns| Context { quota_periods_ns: vec![0..ns, 90..99], ..quota_from(0) };
+    assert_eq!(verdict(&quota_until(12), full.to_vec()), "legal");
     for (context, records) in [
+        (quota_until(11), &full),
         (quota_from(16), &full),
         (quota_from(0), &corrupt),
         (corrupt_from(16), &corrupt),
@@ -174,16 +177,19 @@ fn a_lease_ends_early_by_at_most_the_gain_of_clocks() {
 
 #[test]
 fn a_replacement_excuses_a_new_member_id_but_no_new_cluster_id() {
-    let outcome = |replaced, ids: [(u64, u64); 2]| {
+    let outcome = |replaced: Option<(u64, u64)>, ids: [(u64, u64); 2]| {
         let mut records = [put(0, "a", 2), put(1, "b", 3)];
         for (record, (cluster_id, member_id)) in records.iter_mut().zip(ids) {
             let Some(Response::Put(response)) = &mut record.response else { unreachable!() };
             response.header = response.header.map(|it| Header { cluster_id, member_id, ..it });
         }
-        excuses(&Context { replaced, ..Context::default() }, &records)
+        let (replaced, replaced_from_ns) = (replaced.is_some(), replaced.into_iter().collect());
+        excuses(&Context { replaced, replaced_from_ns, ..Context::default() }, &records)
     };
-    assert_eq!(outcome(true, [(1, 5), (1, 5)]), Some(Vec::new()));
-    assert_eq!(outcome(true, [(1, 5), (1, 6)]), Some(vec![("replaced_member", 1)]));
-    assert_eq!(outcome(true, [(1, 5), (2, 6)]), None);
-    assert_eq!(outcome(false, [(1, 5), (1, 6)]), None);
+    assert_eq!(outcome(Some((1, 15)), [(1, 5), (1, 5)]), Some(Vec::new()));
+    assert_eq!(outcome(Some((1, 15)), [(1, 5), (1, 6)]), Some(vec![("replaced_member", 1)]));
+    assert_eq!(outcome(Some((1, 15)), [(1, 5), (2, 6)]), None);
+    for replaced in [None, Some((2, 15)), Some((1, 16))] {
+        assert_eq!(outcome(replaced, [(1, 5), (1, 6)]), None);
+    }
 }

@@ -41,9 +41,9 @@ checks! {
     DOWNGRADE_FORMAT: "downgrade.format", Response, "a downgraded log has the earlier format";
     /// A downgrade to an unsupported version is rejected.
     DOWNGRADE_TARGET: "downgrade.target", Response, "nobody goes back to a version that never was";
-    /// Each acknowledged write is in some file, unless the operator removed that file.
+    /// Each acknowledged write is in some file, unless the operator removed that file or a fault destroyed the write.
     LAST_COPY: "operator.last_copy", LostWrite, "no automatic action destroys the last copy";
-    /// At the end, no lone member serves beside a cluster of the same id that lists it.
+    /// At the end, only the operator has made a second cluster with one id, and no lone member serves beside one that lists it.
     ONE_CLUSTER: "operator.one_cluster", SplitBrain, "one cluster serves under one id";
     /// A member with data that serves after its first start with `--force-new-cluster` lists only itself.
     FORCED_ALONE: "operator.forced_alone", Response, "a forced member is alone";

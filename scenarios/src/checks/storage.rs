@@ -51,7 +51,7 @@ checks! {
     FULL_DISK: "disk.full_only_if_full", Response, "only a full disk is taken for full";
     /// A snapshot transfer survives a short connection failure.
     SNAPSHOT_RESUMES: "peer.snapshot_resumes", Response, "a snapshot outlives its connection";
-    /// Before the first fault, no member treats a peer as silent or foreign.
+    /// No member treats a peer as silent, corrupt or foreign without a fault that can cause that.
     NO_FALSE_ALARM: "peer.no_false_alarm", Protocol, "members find no fault with each other before the first fault";
     /// A leadership transfer does not make a member count its peers as newly connected.
     PEERS_CONNECTED: "peer.stays_connected", Unavailability, "peers stay connected while no stream breaks";

@@ -105,7 +105,6 @@ pub(super) static FAMILY: Family = Family {
 
 const INSTANT: Kind = Kind {
     targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
-    needs: &[Need::IntactDisks],
     only_simulated: Some("a run with real processes cannot change their flags or data directories"),
     ..Kind::DEFAULTS
 };
@@ -124,7 +123,6 @@ static FOUND: Kind = Kind {
             free for `add_member`. Read replicas join at the start.",
     effect: "the initial members started",
     hinders: FaultImpact::Nothing,
-    needs: &[],
     read: |keys| {
         Ok(Maintenance::Found { founders: keys.count("founders", 1..=MEMBERS_MAX, 1)? }.into())
     },
@@ -137,7 +135,6 @@ static ADD_MEMBER: Kind = Kind {
             member is never started.",
     effect: "the cluster listed the member",
     hinders: FaultImpact::Nothing,
-    needs: &[],
     read: |keys| {
         let (learner, absent) = (keys.flag("learner", false)?, keys.flag("absent", false)?);
         Ok(Maintenance::AddMember { learner, absent }.into())
@@ -181,7 +178,6 @@ static COPY_DATA: Kind = Kind {
     word: "copy_data",
     about: "Copies data directories one at a time. Each member is stopped during its copy, unless `hot` is set.",
     effect: "the copies were made",
-    needs: &[Need::IntactTargets],
     requires: Requirement::BuiltInServer(UNDOCUMENTED),
     read: |keys| Ok(Maintenance::CopyData { hot: keys.flag("hot", false)? }.into()),
     ..INSTANT
@@ -218,7 +214,6 @@ static SAVE_BACKUP: Kind = Kind {
     word: "save_backup",
     about: "Saves a snapshot from a running member or, with `offline`, from the data directory of a stopped one.",
     effect: "the snapshot was saved",
-    needs: &[Need::IntactTargets],
     read: |keys| Ok(Maintenance::SaveBackup { offline: keys.flag("offline", false)? }.into()),
     ..INSTANT
 };
@@ -227,7 +222,7 @@ static RESTORE_BACKUP: Kind = Kind {
     word: "restore_backup",
     about: "Restores members from the latest snapshot, saving one first if there is none. The other members keep \
             running.",
-    needs: &[Need::DataTarget, Need::IntactTargets],
+    needs: &[Need::DataTarget],
     requires: Requirement::RestoreTool,
     read: |keys| {
         let (new_token, alone) = (keys.flag("new_token", false)?, keys.flag("alone", false)?);
@@ -239,7 +234,7 @@ static RESTORE_BACKUP: Kind = Kind {
 static FORCE_NEW_CLUSTER: Kind = Kind {
     word: "force_new_cluster",
     about: "Restarts one member with `--force-new-cluster`.",
-    needs: &[Need::DataTarget, Need::IntactTargets],
+    needs: &[Need::DataTarget],
     read: |keys| {
         let keep_flag = keys.flag("keep_flag", false)?;
         Ok(Maintenance::ForceNewCluster { keep_flag, stop_others: keys.flag("stop_others", true)? }

@@ -160,7 +160,7 @@ static REPLACE_MEMBER: Kind = Kind {
     word: "replace_member",
     is_abrupt: true,
     about: "Destroys a machine and its disk, removes its member, and adds a replacement.",
-    needs: &[Need::ThreeVoters],
+    needs: &[Need::ThreeVoters, Need::OneHistory, Need::IdleOperator],
     read: |_| Ok(OperatorAction::ReplaceMember.into()),
     ..REPLACEMENT
 };
@@ -169,7 +169,7 @@ static RETIRE_MEMBER: Kind = Kind {
     word: "retire_member",
     is_abrupt: true,
     about: "Removes a running member, waits for it to exit, and adds a replacement with an empty disk.",
-    needs: &[Need::ThreeVoters],
+    needs: &[Need::ThreeVoters, Need::OneHistory, Need::IdleOperator],
     read: |_| Ok(OperatorAction::RetireMember.into()),
     ..REPLACEMENT
 };
@@ -181,7 +181,7 @@ static MOVE_MEMBER: Kind = Kind {
     targets: Targets { needs_peers: true, ..ANY_RUNNING },
     meanwhile: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
-    needs: &[Need::OneHistory, Need::IntactDisks, Need::StartedMembers],
+    needs: &[Need::OneHistory, Need::StartedMembers],
     read: |_| Ok(OperatorAction::MoveMember.into()),
     only_simulated: Some("each real member is behind a proxy on a fixed port"),
     ..Kind::DEFAULTS
@@ -193,7 +193,7 @@ static DOWNGRADE: Kind = Kind {
             When the fault ends, they are upgraded one by one and the downgrade is cancelled.",
     effect: "a member started with the older format",
     lasts: Lasts::Range(Draw::between(SECOND, 5 * SECOND)),
-    needs: &[Need::OneHistory, Need::IntactDisks, Need::NoArbiter, Need::FirstDowngrade],
+    needs: &[Need::OneHistory, Need::NoArbiter, Need::FirstDowngrade],
     requires: Requirement::BUILT_IN_SERVER,
     read: |_| Ok(OperatorAction::Downgrade.into()),
     // Each restart gets its own exemption from the availability checks.

@@ -6,9 +6,9 @@
 pub enum Need {
     /// An epoch is open.
     OneHistory,
-    /// No member has unrepaired damage.
+    /// No member has unrepaired damage. No action needs this.
     IntactDisks,
-    /// Most of the targets have no unrepaired damage.
+    /// Most of the targets have no unrepaired damage. No action needs this.
     IntactTargets,
     /// Every listed member should run, and has a log.
     StartedMembers,
@@ -38,7 +38,7 @@ impl Need {
             Need::StartedMembers => "members that have all joined the cluster",
             Need::ThreeVoters => "three voters, so that the others are a quorum",
             Need::IdleOperator => {
-                "no maintenance action, move or downgrade in progress, since those rely on the disks"
+                "no maintenance action, move or downgrade in progress, since those rely on the members"
             }
             Need::FirstDowngrade => "no earlier downgrade, whose late calls could cancel this one",
             Need::NoArbiter => {

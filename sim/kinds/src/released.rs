@@ -1,4 +1,4 @@
-//! The declared actions that `mettle-scenarios` released, and must therefore read without the harness.
+//! The declared actions that `mettle-scenarios` must read without the harness: it released them, or its scenarios name them.
 
 use crate::{
     ANY_RUNNING, Declaration, Family, FaultImpact, Group, Need, ProcessState, Requirement, Targets,
@@ -112,6 +112,7 @@ pub static RECOVERY_DRILL: Declaration = Declaration {
         "separate",
         "roll_back",
         "misplace",
+        "outlive",
     ],
     targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
     impact: FaultImpact::Nothing,
@@ -149,10 +150,40 @@ pub static EPILOGUE: Declaration = Declaration {
     ..Declaration::DEFAULTS
 };
 
+/// `neighbour_adds`.
+pub static NEIGHBOUR_ADDS: Declaration = Declaration {
+    name: "neighbour_adds",
+    about: "The operator of an unrelated cluster with the same token adds the target's peer URL as a learner by mistake, \
+            and removes it when the fault ends. Only a member that holds no write may join that cluster.",
+    effect: "the other cluster listed the member",
+    duration_ns: Some(2 * SECOND..=10 * SECOND),
+    impact: FaultImpact::Nothing,
+    ..BESIDE_NEIGHBOUR
+};
+
+/// `neighbour_flags`.
+pub static NEIGHBOUR_FLAGS: Declaration = Declaration {
+    name: "neighbour_flags",
+    about: "Restarts members with the flags for joining an unrelated cluster with the same token, which does not list \
+            them. They keep those flags.",
+    effect: "the members restarted",
+    duration_ns: Some(SECOND / 10..=3 * SECOND),
+    process_state: ProcessState::Down,
+    ..BESIDE_NEIGHBOUR
+};
+
+const BESIDE_NEIGHBOUR: Declaration = Declaration {
+    family: Family::Maintenance,
+    targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
+    requires: Requirement::BUILT_IN_SERVER,
+    only_simulated: Some("a run with real processes has no second cluster"),
+    ..Declaration::DEFAULTS
+};
+
 /// The fault id of the epilogue's tests and of the faults that they inject, whether or not the plan has an [`EPILOGUE`].
 pub const EPILOGUE_ID: u32 = u32::MAX - 2;
 
-pub(crate) static ALL: [&Declaration; 8] = [
+pub(crate) static ALL: [&Declaration; 10] = [
     &FREEZE_THREAD,
     &SUSPEND_UNEVENLY,
     &WRITE_BURST,
@@ -161,4 +192,6 @@ pub(crate) static ALL: [&Declaration; 8] = [
     &SWAP_SERVER,
     &RECOVERY_DRILL,
     &EPILOGUE,
+    &NEIGHBOUR_ADDS,
+    &NEIGHBOUR_FLAGS,
 ];

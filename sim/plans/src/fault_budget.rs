@@ -1,8 +1,8 @@
 //! The fault budget, which limits disk damage so that a quorum of replicas stays intact.
 //!
 //! The cluster's guarantees hold only while a quorum is intact. A fault that would damage more replicas is skipped,
-//! unless the plan is unrestricted. A replica counts as damaged until every fault that affected it is repaired (see
-//! `fault::repair`).
+//! unless the plan is unrestricted or has an operator who can recover the cluster. A replica counts as damaged until
+//! every fault that affected it is repaired.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -57,17 +57,24 @@ impl FaultBudget {
     /// Marks the replicas of `group` as damaged, or marks none and fails if that would exceed the budget.
     /// The members in `empty` have no data yet, and count against the budget too.
     pub fn damage(&self, group: &[Member], empty: &[Member]) -> Result<(), BudgetExceeded> {
-        let mut state = self.state();
+        let state = self.state();
         let all: BTreeSet<Member> = state.damaged.keys().chain(group).copied().collect();
         let without = empty.iter().filter(|member| !all.contains(member)).count();
         if all.len() + without > state.most && state.most < state.members {
             return Err(BudgetExceeded { damaged: all.len(), without, most: state.most });
         }
+        drop(state);
         for member in group {
-            *state.damaged.entry(*member).or_default() += 1;
-            state.ever_damaged.insert(*member);
+            self.overdraw(*member);
         }
         Ok(())
+    }
+
+    /// Marks a replica as damaged, even if that exceeds the budget.
+    pub fn overdraw(&self, member: Member) {
+        let mut state = self.state();
+        *state.damaged.entry(member).or_default() += 1;
+        state.ever_damaged.insert(member);
     }
 
     /// Records that one fault's damage to `member` is repaired. Returns whether its replica is now intact.

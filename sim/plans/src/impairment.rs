@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use mettle_scenarios::fault::{
-    ClockFault, DiskFault, Fault, ImageFault, Maintenance, OperatorAction, ProcessFault, Task,
+    ClockFault, DiskFault, Fault, ImageFault, LinkFault, Maintenance, OperatorAction, ProcessFault,
+    Task,
 };
 
 use crate::member::Member;
@@ -60,6 +61,8 @@ pub enum Impairment {
     Buggified,
     /// A member with the same cluster id and another history may stop it.
     Contested,
+    /// Its links flip bits.
+    CorruptLink,
 }
 
 impl Impairment {
@@ -89,6 +92,7 @@ fn specific_to(fault: &Fault) -> &'static [Impairment] {
             | ProcessFault::SlowCpu { .. }
             | ProcessFault::StallTask { .. },
         ) => &[I::Stalled],
+        Fault::Link(LinkFault::CorruptBytes { .. }) => &[I::CorruptLink],
         Fault::Clock(ClockFault::ClockDrift { .. }) => &[I::ClockDrift],
         Fault::Disk(DiskFault::SlowDisk { .. } | DiskFault::SlowSync { .. }) => {
             &[I::FaultyDisk, I::SlowDisk]

@@ -1,13 +1,23 @@
 //! The excuses of the checks that a simulation's clients and its operator make.
 
 excuses! {
-    /// A disk has unrepaired damage. It may have held the only copy of a write.
-    DAMAGED_COPY: "damaged_copy", Any, During, ["operator.last_copy"],
-    test "sim/cluster/src/excuse/tests.rs" damage_excuses_a_lost_copy_and_a_lost_quorum_excuses_an_outage;
+    /// A fault has destroyed this very write on the member's disk, or that disk loses what it writes, and no other disk held
+    /// the write as committed.
+    DAMAGED_COPY: "damaged_copy", Own, During, ["operator.last_copy"],
+    test "sim/cluster/src/action/operator/maintenance/copies.rs" a_damaged_copy_explains_only_a_write_that_no_other_disk_had;
 
-    /// No quorum of voters has intact disks, as only an `unrestricted` plan allows.
+    /// The operator has restored, forced or emptied the member, and neither it nor the other cluster can notice the split.
+    SPLIT_CLUSTER: "split_cluster", Own, FromThenOn, ["operator.one_cluster"],
+    test "sim/cluster/src/action/operator/maintenance/one_cluster.rs" only_the_operator_may_split_a_cluster;
+
+    /// An action may have left the member with another history or member list than the operator assumes, so the oracle
+    /// cannot say whether it must serve. It must still log why it waits.
+    UNPREDICTED: "unpredicted", Own, During, ["operator.serves"],
+    test "sim/cluster/src/excuse/tests.rs" only_a_doubtful_member_is_unpredicted;
+
+    /// No quorum of voters has intact disks, as only an `unrestricted` plan or one with maintenance allows.
     NO_INTACT_QUORUM: "no_intact_quorum", Any, During, ["converge", "api.monitoring"],
-    test "sim/cluster/src/excuse/tests.rs" damage_excuses_a_lost_copy_and_a_lost_quorum_excuses_an_outage;
+    test "sim/cluster/src/excuse/tests.rs" only_a_lost_quorum_excuses_an_outage;
 
     /// The member has another member's disk. It must refuse it, and stays down.
     FOREIGN_DISK: "foreign_disk", Own, FromThenOn, ["converge"],
@@ -29,8 +39,9 @@ excuses! {
     DOWNGRADE: "downgrade", Any, During, ["auth.set_up"],
     test "sim/cluster/src/excuse/tests.rs" an_impairment_excuses_nothing_after_its_end;
 
-    /// A clock was changed, or a machine suspended. The members may then disagree about the age of a token.
-    WRONG_CLOCK: "wrong_clock", Any, FromThenOn, ["auth.token_kept", "auth.token_ends"],
+    /// A member's clock was wrong, or its machine suspended, since the token was issued. The members may then disagree about
+    /// its age.
+    WRONG_CLOCK: "wrong_clock", Any, During, ["auth.token_kept", "auth.token_ends"],
     test "sim/cluster/src/excuse/tests.rs" only_a_fault_of_a_clock_excuses_the_age_of_a_token;
 
     /// A fault, an alarm or a recovery during a call of the access workload. Only the checks that depend on timing are suspended.

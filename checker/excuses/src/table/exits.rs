@@ -73,7 +73,7 @@ excuses! {
     test "sim/harness/src/cluster/tests.rs" an_old_copy_explains_one_rejection_and_no_other_exit;
 
     /// The operator has removed or misconfigured the member, replaced its files, or split the cluster's history, and
-    /// the member exits with the refusal that the manual gives for that.
+    /// the member exits with the refusal that the manual gives for that. Only replaced files explain missing data, and only copied or damaged ones other ids.
     EXIT_REFUSED: "exit_refused", Own, During, ["members_stay_up"],
     test "sim/cluster/src/members/exit_cause.rs" the_operator_explains_no_failure_of_the_member_itself;
 

@@ -24,19 +24,19 @@ excuses! {
     OVERTAKEN_STREAM: "overtaken_stream", Any, During, ["required revision has been compacted"],
     test "sim/cluster/src/excuse/tests.rs" only_a_stream_of_the_current_revision_may_be_overtaken;
 
-    /// A disk was full, or a NOSPACE alarm was raised. Any member may hold the alarm until it is disarmed.
-    NO_SPACE: "no_space", Any, FromThenOn, ["database space exceeded"],
-    test "checker/src/context/tests.rs" an_alarm_excuses_its_own_error_after_its_cause;
+    /// A disk was full, or a NOSPACE alarm was raised, and not every member has accepted a put since that ended.
+    NO_SPACE: "no_space", Any, During, ["database space exceeded"],
+    test "checker/src/context/tests.rs" an_alarm_excuses_its_own_error_while_it_may_be_raised;
 
-    /// A CORRUPT alarm was raised. Any member may hold it until it is disarmed.
-    CORRUPT_ALARM: "corrupt_alarm", Any, FromThenOn, ["corrupt cluster"],
-    test "checker/src/context/tests.rs" an_alarm_excuses_its_own_error_after_its_cause;
+    /// A CORRUPT alarm was raised, and not every member has accepted a put since it was disarmed.
+    CORRUPT_ALARM: "corrupt_alarm", Any, During, ["corrupt cluster"],
+    test "checker/src/context/tests.rs" an_alarm_excuses_its_own_error_while_it_may_be_raised;
 
     /// A run in which a clock was fast. A lease may end early, by at most the time that clocks gained.
     FAST_CLOCK: "fast_clock", Any, During, ["early expiry"],
     test "checker/src/context/tests.rs" a_lease_ends_early_by_at_most_the_gain_of_clocks;
 
-    /// A run in which the operator changed the membership, or replaced a member's files.
-    REPLACED_MEMBER: "replaced_member", Any, During, ["new member id at an address"],
+    /// The operator has added or removed the member on this machine, or replaced its files. Its old id must not return.
+    REPLACED_MEMBER: "replaced_member", Own, FromThenOn, ["new member id at an address"],
     test "checker/src/context/tests.rs" a_replacement_excuses_a_new_member_id_but_no_new_cluster_id;
 }

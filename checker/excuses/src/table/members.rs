@@ -1,8 +1,8 @@
 //! The excuses of the checks that follow the members during a simulation.
 
 excuses! {
-    /// The member's disk was full, or it had a NOSPACE alarm. It notices free space only at a later write.
-    FULL_DISK: "full_disk", Own, FromThenOn, ["disk.full_only_if_full"],
+    /// The member's disk was full, or it had a NOSPACE alarm, since it last found space.
+    FULL_DISK: "full_disk", Own, During, ["disk.full_only_if_full"],
     test "sim/observe/src/check/full_disk.rs" only_a_disk_that_was_full_has_space_again;
 
     /// The member's disk has a fault, which may delay the flush of the entries that it applies meanwhile.
@@ -31,11 +31,22 @@ excuses! {
     SLOW_DISK: "slow_disk", Own, During, ["raft.leader_writes"],
     test "sim/observe/src/check/leader_disk.rs" only_the_leaders_own_slow_disk_excuses_its_lag;
 
-    /// The member was stopped, displaced, added or removed. An arbiter may act on a report from before it joined.
-    REJOINED_MEMBER: "rejoined_member", Own, FromThenOn, ["arbiter.retains_log"],
+    /// The member was stopped, displaced, added or removed since the entry was written. An arbiter may act on a report from
+    /// before it joined.
+    REJOINED_MEMBER: "rejoined_member", Own, During, ["arbiter.retains_log"],
     test "sim/observe/src/check/arbiter_duties.rs" an_arbiter_keeps_what_a_voter_lacks;
 
-    /// Any fault. Old messages and connections may reach a peer much later.
-    PEER_ALARM: "peer_alarm", Any, FromThenOn, ["peer.no_false_alarm"],
-    test "sim/observe/src/check/false_alarms.rs" an_alarm_needs_an_earlier_fault;
+    /// A fault within the last 20 election timeouts. A peer notices a dead connection or an old message late.
+    PEER_ALARM: "peer_alarm", Any, During, ["peer stream silent", "message of an earlier incarnation refused"],
+    test "sim/observe/src/check/false_alarms.rs" an_alarm_needs_a_fault_of_its_kind;
+
+    /// A link has flipped bits. A message or a stalled connection may show that much later.
+    CORRUPT_LINK: "corrupt_link", Any, FromThenOn, ["command damaged between members", "peer stream silent"],
+    test "sim/observe/src/check/false_alarms.rs" an_alarm_needs_a_fault_of_its_kind;
+
+    /// A member's disk has had a fault, or the operator has replaced its files or the member. Any peer may meet it later.
+    CHANGED_DISK: "changed_disk", Any, FromThenOn, [
+        "peer with another disk refused", "peer asks to rejoin", "message of an earlier incarnation refused",
+    ],
+    test "sim/observe/src/check/false_alarms.rs" an_alarm_needs_a_fault_of_its_kind;
 }

@@ -83,7 +83,7 @@ pub(super) static ALTER_STATE: Kind = Kind {
     effect: "the member replaced its state",
     damages: true,
     targets: Targets { needs_peers: true, ..ANY_RUNNING },
-    needs: &[Need::NoArbiter, Need::ThreeVoters, Need::Witness],
+    needs: &[Need::NoArbiter, Need::ThreeVoters, Need::Witness, Need::OneHistory],
     requires: Requirement::BUILT_IN_SERVER,
     read: |keys| {
         let parts = [("proposals", StatePart::Proposals), ("leases", StatePart::Leases)];

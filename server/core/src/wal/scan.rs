@@ -125,6 +125,11 @@ impl Scan {
         self.at.map(|(segment, _)| segment)
     }
 
+    /// Returns the end offset of the last valid batch in [`Scan::segment`].
+    pub fn end(&self) -> Option<usize> {
+        self.at.map(|(_, at)| at)
+    }
+
     /// Returns the end offset of the last batch in [`Scan::segment`], if it is recycled and stale bytes may follow.
     pub fn recycled_end(&self) -> Option<usize> {
         self.at.filter(|_| self.header.is_some_and(|header| header.is_recycled)).map(|(_, at)| at)

@@ -13,7 +13,7 @@ use mettle_core::peer::{Caller, History, Roster};
 
 use super::peers::lists;
 use super::{Contact, Effect, Exit, POLL_DELAY, Phase, RETRY_DELAY, Reply, Startup};
-use crate::probe;
+use crate::{planted, probe};
 
 /// For how many election timeouts a directory without writes waits for another cluster that once listed it.
 const INVITATION_TIMEOUTS: u32 = 5;
@@ -25,6 +25,7 @@ impl Startup {
         let is_deliberate = lineage.is_restored() || lineage.tenures.iter().any(|it| it.is_forced);
         // Whatever was set aside may hold writes.
         let has_writes = self.contents.data.has_writes || self.files.free_slot != Some(1);
+        let has_writes = has_writes && !planted!("written_directory_joins");
         self.contents.is_sound && !has_writes && !is_deliberate
     }
 
@@ -34,7 +35,10 @@ impl Startup {
         self.peers.callers.iter().filter(|Caller { identity, url, history }| {
             match identity.member_id {
                 // Flags that list only this member yield another cluster id. After a membership change, that is deliberate.
-                id if *identity != self.peer(id) => self.may_join() && data.members.is_empty(),
+                id if *identity != self.peer(id) => {
+                    self.may_join() && data.members.is_empty()
+                        || planted!("other_cluster_contradicts")
+                }
                 // The flags yield the id of the initial member at these URLs, which may have moved. But a member also dials
                 // itself if a peer's listed URL leads to it.
                 id if id == self.id() => {

@@ -19,7 +19,7 @@ use mettle_core::node::wait_reasons::Wait;
 use mettle_core::peer::{Condition, History};
 
 use super::{Boot, Effect, Exit, Part, Phase, Reply, Snapshot, Startup, StateFault};
-use crate::probe;
+use crate::{planted, probe};
 
 /// A WAL that failed to open is tried again after this long, since its disk may have been mounted.
 const REOPEN_AFTER: Duration = Duration::from_secs(5);
@@ -219,6 +219,7 @@ impl Startup {
         let is_kept = self.record.state.is_some()
             || !is_included(&self.contents.log)
             || !is_included(&self.contents.state);
+        let is_kept = is_kept && !planted!("repair_deletes_unread_files");
         match self.files.free_slot {
             Some(slot) if is_kept => {
                 self.record.phase = Phase::SettingAside(slot);

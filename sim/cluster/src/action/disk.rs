@@ -2,13 +2,14 @@
 
 use mettle_faults::exits::DiskError;
 use mettle_observe::wal::Damage;
-use mettle_plans::inject::disk::{files, has_effect, hold, inject};
+use mettle_plans::inject::disk::{files, has_effect, hold, inject, is_at_rest};
 use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::fault::DiskFault;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::disk;
 use mettle_world::stream::FaultId;
 
+use super::operator::maintenance::damage;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 
@@ -24,7 +25,17 @@ pub(super) async fn run(
         if damages_log(fault) {
             run.observer.disk_damaged(*member, Damage::FromNowOn);
         }
-        inject(&run.environment.disk, id, *member, fault);
+        let inject = || inject(&run.environment.disk, id, *member, fault);
+        match fault {
+            _ if is_at_rest(fault) => damage::destroy(run, &[*member], inject),
+            DiskFault::MisdirectedWrite { .. }
+            | DiskFault::StaleSector { .. }
+            | DiskFault::LyingSync { .. } => {
+                damage::distrust(run, *member);
+                inject();
+            }
+            _ => inject(),
+        }
         run.cluster.disk_fault(*member, id, files(fault));
         run.cluster.disk_error(*member, id, DiskError::of(&planned.fault));
     }

@@ -11,6 +11,7 @@ use mettle_world::disk::FileClass;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 
+use super::operator::maintenance::damage;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 
@@ -23,11 +24,12 @@ pub(super) async fn run(
 ) {
     let (disks, id) = (&run.environment.disk, FaultId(planned.id));
     let (mut planned, mut resolved) = (planned.clone(), resolved.clone());
-    let (mut files, mut images) = (FileClass::Any, Vec::new());
+    let (mut files, mut images, mut origins) = (FileClass::Any, Vec::new(), Vec::new());
     match fault {
         ImageFault::Wipe => {}
         ImageFault::Lose { files: lost } => files = class(*lost),
         ImageFault::Rollback { age_ns } => {
+            origins = damage::origins(run, &resolved.group);
             images = aged_copies(run, disks, &resolved.group, *age_ns).await;
             planned.at_ns = run.environment.now_ns();
         }
@@ -44,12 +46,19 @@ pub(super) async fn run(
         return;
     }
     for member in &down {
+        // An offline tool may be running there.
+        if run.environment.is_alive(*member) {
+            run.environment.kill(*member);
+        }
         if files.covers(FileClass::Wal) {
             run.observer.disk_damaged(*member, Damage::Once);
         }
         run.cluster.disk_fault(*member, id, files);
     }
-    replace(disks, id, fault, &down, &images, |member| replaced(run, id, fault, member));
+    damage::destroy(run, &down, || {
+        replace(disks, id, fault, &down, &images, |member| replaced(run, id, fault, member));
+    });
+    damage::rolled_back(run, planned.id, &origins).await;
     let restart = |member: Member| {
         if disks.effect_on(member, id).disks_replaced > 0 {
             let since_ns = run.environment.now_ns();
@@ -70,7 +79,8 @@ fn replaced(run: &RunContext, id: FaultId, fault: &ImageFault, member: Member) {
                 run.cluster.joins(member);
             }
         }
-        ImageFault::Lose { .. } | ImageFault::Rollback { .. } => {}
+        ImageFault::Lose { .. } => {}
+        ImageFault::Rollback { .. } => super::repair::inherit(run, member),
         // Corrupt sectors move with their disk, and so does the fault that explains them.
         ImageFault::Swap => {
             let earlier = run.ledger.spans().into_iter().map(|span| FaultId(span.id));

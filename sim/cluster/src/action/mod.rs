@@ -11,6 +11,7 @@
 
 #[cfg(madsim)]
 pub(crate) mod admin_calls;
+mod budget;
 mod client;
 #[cfg(madsim)]
 mod client_process;
@@ -32,9 +33,7 @@ mod shared;
 mod start;
 mod witness;
 
-use mettle_observe::model::Machine;
 use mettle_plans::target::ResolvedTarget;
-use mettle_scenarios::fault::{Fault, ImageFault};
 use mettle_spec::PlannedAction;
 use mettle_world::trace::Kind;
 
@@ -106,35 +105,14 @@ fn resolve(run: &RunContext, planned: &PlannedAction) -> Result<ResolvedTarget, 
         let gone = run.cluster.gone();
         view.running = view.members.iter().copied().filter(|m| !gone.contains(m)).collect();
     }
-    let candidates = view.running.clone();
     if planned.action.damages() {
-        let voters = run.model().listed_voters().len();
-        run.budget.resize(voters);
-        view.running = run.budget.open_to(&view.running);
-        // Without its data, such a member would found a cluster of its own. `wipe_data` covers that.
-        view.running.retain(|member| {
-            let Machine { flags, listed, .. } = run.model().machine(*member);
-            listed.is_some()
-                && !flags.force
-                && (flags.existing || flags.cluster.len().max(1) >= voters)
-        });
+        return budget::resolve(run, planned, view);
     }
-    let no_target = || {
-        if view.running.len() < candidates.len() {
-            "the fault budget allows no more damaged copies".to_owned()
-        } else {
-            format!("{}: no member matches the target", planned.target)
-        }
-    };
-    let mut resolved = view.resolve(planned.id, planned.target);
-    if planned.action.fault() == Some(&Fault::Image(ImageFault::Swap)) {
-        resolved = resolved.and_then(|it| view.with_partner(planned.id, it, &candidates));
-    }
-    let resolved = resolved.ok_or_else(no_target)?;
+    let resolved = view.resolve(planned.id, planned.target).ok_or_else(|| no_match(planned))?;
     needs::check(run, planned, &resolved.group)?;
-    if planned.action.damages() {
-        let empty = needs::without_data(run);
-        run.budget.damage(&resolved.group, &empty).map_err(|too_many| too_many.to_string())?;
-    }
     Ok(resolved)
+}
+
+fn no_match(planned: &PlannedAction) -> String {
+    format!("{}: no member matches the target", planned.target)
 }

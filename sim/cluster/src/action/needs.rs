@@ -16,15 +16,8 @@ pub(super) fn check(
     group: &[Member],
 ) -> Result<(), String> {
     let (model, now_ns) = (run.model(), run.environment.now_ns());
-    let damaged =
-        |members: &[Member]| members.iter().filter(|it| !run.budget.is_whole(**it)).count();
     let is_met = |need: &Need| match need {
         Need::OneHistory => model.open_epoch().is_some() && model.outsiders().is_empty(),
-        Need::IntactDisks => damaged(&model.members()) == 0,
-        Need::IntactTargets => {
-            let voting = group.iter().filter(|it| model.machine(**it).role != Role::Replica);
-            2 * damaged(group) < voting.count().max(1)
-        }
         Need::StartedMembers => without_data(run).is_empty(),
         Need::ThreeVoters => model.listed_voters().len() >= 3,
         Need::IdleOperator => !model.is_any_impaired(&[Maintained, Moving, Downgrading], now_ns),
@@ -32,7 +25,7 @@ pub(super) fn check(
         Need::NoArbiter => model.machines(|it| it.role == Role::Arbiter).is_empty(),
         Need::DataTarget => group.iter().any(|it| model.machine(*it).role == Role::Data),
         Need::Witness => !witness::is_missing(run, planned),
-        _ => unreachable!("{need:?} has no condition"),
+        _ => unreachable!("no action needs {need:?}"),
     };
     let unmet = needs::of(planned.action.kind()).into_iter().find(|need| !is_met(need));
     unmet.map_or(Ok(()), |need| Err(format!("it needs {}", need.description())))

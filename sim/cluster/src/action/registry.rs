@@ -51,19 +51,22 @@ pub(super) fn of(action: &Action) -> &'static Registration {
     find(action).unwrap_or_else(|| panic!("this build cannot run `{}`", action.name()))
 }
 
-/// Adds an action to the program: `register!(DECLARATION => function)`.
+/// Adds an action to the program: `register!(DECLARATION => function)`, optionally with its [`Scheduling`].
 ///
 /// The function is an `async fn(&RunContext, &PlannedAction, &[Member])`, which acts on these members. The action's
 /// impairments and exemptions end when it returns. If it exists only in simulation, put `#[cfg(madsim)]` before its
 /// name and set `only_simulated`, so that a run on real processes still reads the action, and skips it.
 macro_rules! register {
     ($declaration:path => $(#[$cfg:meta])? $function:path) => {
+        register!($declaration => $(#[$cfg])? $function, $crate::action::registry::Scheduling::CONCURRENT);
+    };
+    ($declaration:path => $(#[$cfg:meta])? $function:path, $scheduling:expr) => {
         inventory::submit!(mettle_kinds::Declared(&$declaration));
 
         $(#[$cfg])?
         inventory::submit!($crate::action::registry::Registration {
             handles: |action| action.name() == $declaration.name,
-            scheduling: $crate::action::registry::Scheduling::CONCURRENT,
+            scheduling: $scheduling,
             run: |run, planned, resolved| Box::pin(async move {
                 let span = run.action_begins(planned, resolved);
                 $function(run, planned, &resolved.group).await;

@@ -4,7 +4,7 @@
 //!
 //! - The fault has ended, and has left no corrupt sector and no ignored fsync on the disk. Sectors under
 //!   `set-aside/` do not count, because the member never reads them.
-//! - The fault had no effect, or a process that started afterwards has replaced the affected files.
+//! - The fault had no effect, or the operator or a process that started afterwards has replaced the affected files.
 //! - The member participates in Raft, and durably holds every entry that was committed by then.
 //!
 //! The fault then explains no further exit. When a member's last fault is repaired, the durability checks apply to it
@@ -13,7 +13,9 @@
 //! Only replacing a file proves that its corruption is gone: a partial write or a copied page can hide a corrupt
 //! sector. So an undetected rollback, and a state file that was repaired in place, count as damaged until the run ends.
 
+use mettle_observe::model::Impairment;
 use mettle_observe::status::Replaced;
+use mettle_observe::wal;
 use mettle_scenarios::fault::{Fault, ProcessFault};
 use mettle_spec::PlannedAction;
 use mettle_world::disk::{DiskEffect, FileClass};
@@ -53,7 +55,34 @@ pub(super) async fn watch(
     let ends_late =
         is_by_operator || matches!(fault, Some(Fault::Process(ProcessFault::AlterState { .. })));
     let since_ns = if ends_late { began_ns } else { run.environment.now_ns() };
-    let damage = Damage { id: FaultId(planned.id), is_by_operator, since_ns };
+    await_repair(run, Damage { id: FaultId(planned.id), is_by_operator, since_ns }, group).await;
+}
+
+/// Counts a member as damaged again if the operator has given it files with sectors that a fault had corrupted.
+pub(super) fn inherit(run: &RunContext, member: Member) {
+    for id in run.ledger.spans().into_iter().map(|span| FaultId(span.id)) {
+        if run.environment.disk.is_damaged(member, id)
+            && run.cluster.targeted_files(member, id).is_none()
+        {
+            run.budget.overdraw(member);
+            run.cluster.disk_fault(member, id, FileClass::Any);
+            run.observer.disk_damaged(member, wal::Damage::FromNowOn);
+            let (run, damage) =
+                (run.clone(), Damage { id, is_by_operator: false, since_ns: run.now_ns() });
+            tokio::spawn(async move { await_repair(&run, damage, &[member]).await });
+        }
+    }
+}
+
+/// Ends all damage to a member whose directory the operator has deleted after the last fault.
+pub(super) fn replace_disk(run: &RunContext, member: Member) {
+    for span in run.ledger.spans() {
+        run.cluster.forget_disk_fault(member, FaultId(span.id));
+    }
+    while !run.budget.repaired(member) {}
+}
+
+async fn await_repair(run: &RunContext, damage: Damage, group: &[Member]) {
     let mut waiting: Vec<(Member, Option<u64>)> =
         group.iter().map(|member| (*member, None)).collect();
     while !waiting.is_empty() && run.environment.now_ns() + POLL_NS < run.spec.duration_ns {
@@ -82,7 +111,8 @@ impl Damage {
         let disk = &run.environment.disk;
         let files = run.cluster.targeted_files(member, self.id).unwrap_or(FileClass::Any);
         let replaced = run.observer.replaced_since(member, self.since_ns);
-        self.is_replaced(files, disk.effect_on(member, self.id), replaced)
+        let is_discarded = run.model().is_impaired(member, &[Impairment::Wiped], self.since_ns);
+        (is_discarded || self.is_replaced(files, disk.effect_on(member, self.id), replaced))
             && !disk.has_traces_of(member, self.id)
     }
 

@@ -3,7 +3,8 @@
 //! After a rollback, or a power loss that follows an ignored fsync, a disk is consistent but out of date. Only a peer
 //! that has kept running can detect that (`docs/design/recovery.md`). So these faults are injected only while no other
 //! fault is active, unless the plan is unrestricted. The same holds for an altered state, which needs a quorum of peers
-//! to outvote it, and which a snapshot would spread.
+//! to outvote it, and which a snapshot would spread. A run with maintenance checks a rollback as it does an old copy
+//! that the operator puts back, and so needs no witness for it.
 
 use std::ops::Range;
 
@@ -27,7 +28,7 @@ pub(super) const REPLACED_WITHIN_HEARTBEATS: u64 = 500;
 /// Returns whether a disk rollback or an alteration would have no witness now. `false` for all other faults.
 pub(super) fn is_missing(run: &RunContext, planned: &PlannedAction) -> bool {
     let (before_ns, after_ns) = match planned.action.fault() {
-        Some(Fault::Image(ImageFault::Rollback { age_ns })) => {
+        Some(Fault::Image(ImageFault::Rollback { age_ns })) if !run.spec.has_maintenance() => {
             (0, age_ns + planned.duration_ns + RECONNECT_NS)
         }
         Some(Fault::Process(ProcessFault::AlterState { .. })) => {

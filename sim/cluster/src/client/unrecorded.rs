@@ -16,10 +16,16 @@ use crate::transcript::{Connection, Writer};
 impl Client {
     /// Opens a new channel to a member outside the run's cluster. Its calls go into the transcript.
     pub(crate) fn connect(&mut self, member: Member, writer: Writer) {
-        let (ClientEnv { net, clock, .. }, to) = (self.place.clone(), Host::Member(member));
-        let address = SocketAddr::new(to.ip(), CLIENT_PORT);
-        self.channels.insert(member, Channel::new(net, clock, address, Settings::peer()));
+        self.add_channel(member);
+        let to = Host::Member(member);
         self.transcribed.insert(member, Connection { writer, from: "operator".to_owned(), to });
+    }
+
+    /// Like [`Client::connect`], without a transcript.
+    pub(crate) fn add_channel(&mut self, member: Member) {
+        let ClientEnv { net, clock, .. } = self.place.clone();
+        let address = SocketAddr::new(Host::Member(member).ip(), CLIENT_PORT);
+        self.channels.insert(member, Channel::new(net, clock, address, Settings::peer()));
     }
 
     pub(crate) fn disconnect(&mut self, member: Member) {

@@ -4,10 +4,11 @@
 mod tests;
 
 use std::collections::BTreeSet;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Mutex;
 
 use mettle_checker::Releases;
+use mettle_checker::history::{Outcome, Record, Request};
 use mettle_excuses::{Cause, Excuse, Failure, Release, table};
 use mettle_observe::model::{Impairment, Model, id_of};
 use mettle_plans::fault_budget::FaultBudget;
@@ -46,6 +47,33 @@ pub(crate) fn overtaken_stream(model: &Model, revision: i64, error: &str) -> boo
     model.excuses_now(&table::OVERTAKEN_STREAM, (revision <= 0).then_some(0_u64), 0_u64, error)
 }
 
+/// Returns the periods in which an alarm with this cause may be raised. Once the cause is over, a put at its member shows
+/// that the alarm is disarmed, and a later one at each other member that this has noticed.
+pub(crate) fn alarm_periods(
+    model: &Model,
+    cause: Impairment,
+    records: &[Record],
+) -> Vec<Range<u64>> {
+    let accepts_put = |member: Member, since_ns: u64| {
+        let puts = records
+            .iter()
+            .filter(|it| matches!(it.request, Request::Put(_)) && it.outcome == Outcome::Ok);
+        let own = puts.filter(|it| it.member == u64::from(member) && it.call_ns >= since_ns);
+        own.filter_map(|it| it.return_ns).min().unwrap_or(u64::MAX)
+    };
+    // Another history may still have the alarm.
+    let displaced = model.periods(Impairment::Displaced).into_iter().map(|(_, time)| time.end);
+    let united_ns = displaced.chain(model.epochs().iter().map(|it| it.began_ns)).max().unwrap_or(0);
+    let serving = model.serving();
+    let period = |(member, time): (Member, Range<u64>)| {
+        let over_ns = time.end.max(united_ns);
+        let disarmed_ns =
+            if serving.contains(&member) { accepts_put(member, over_ns) } else { over_ns };
+        time.start..serving.iter().map(|it| accepts_put(*it, disarmed_ns)).max().unwrap_or(u64::MAX)
+    };
+    model.periods(cause).into_iter().map(period).collect()
+}
+
 /// Returns whether no quorum of voters has intact disks.
 pub(crate) fn lacks_intact_quorum(model: &Model, budget: &FaultBudget) -> bool {
     let voters = model.listed_voters();
@@ -64,11 +92,18 @@ pub(crate) fn foreign_disk(model: &Model, member: Member, now_ns: u64) -> bool {
     model.excuses_rule(&table::FOREIGN_DISK, &kinds, (member, now_ns..=now_ns), "converge")
 }
 
-/// Returns whether one of the `faults` so far excuses that a member is wrong about the age of a token.
-pub(crate) fn wrong_clock(model: &Model, faults: &[FaultSpan], now_ns: u64, rule: &str) -> bool {
-    let of_clocks = faults.iter().filter(|it| it.name.starts_with("clock") || it.name == "suspend");
-    let failure = Failure::at(0_u64, now_ns, id_of(rule));
-    model.excuse(&table::WRONG_CLOCK, of_clocks.map(|it| (0_u64, lasting(it))), &failure)
+/// Returns whether one of the `faults` excuses that a member is wrong about the age of a token with this lifetime (ns).
+pub(crate) fn wrong_clock(
+    model: &Model,
+    faults: &[FaultSpan],
+    lifetime: RangeInclusive<u64>,
+    rule: &str,
+) -> bool {
+    let is_of_clock =
+        |name: &str| name.starts_with("clock") && name != "clock_of_client" || name == "suspend";
+    let of_clocks = faults.iter().filter(|it| is_of_clock(&it.name));
+    let causes = of_clocks.map(|it| (0_u64, it.start_ns..it.end_ns.unwrap_or(u64::MAX)));
+    model.excuse(&table::WRONG_CLOCK, causes, &Failure::new(0_u64, lifetime, id_of(rule)))
 }
 
 /// Returns the time of a fault, including its end. One that has no end is only a moment.

@@ -34,21 +34,23 @@ fn only_a_stream_of_the_current_revision_may_be_overtaken() {
 }
 
 #[test]
-fn damage_excuses_a_lost_copy_and_a_lost_quorum_excuses_an_outage() {
+fn only_a_lost_quorum_excuses_an_outage() {
     let (model, budget) = (three_members(), FaultBudget::new(3, true));
-    let excused = || {
-        let damaged = Member::all(3).filter(|it| !budget.is_whole(*it));
-        let copy = model.excuses_now(&table::DAMAGED_COPY, damaged, 0_u64, checks::LAST_COPY);
-        let others = ["converge", checks::MONITORING, checks::LAST_COPY];
-        (copy, others.map(|check| no_intact_quorum(&model, &budget, check)))
-    };
-    assert_eq!(excused(), (false, [false; 3]));
+    let rules = ["converge", checks::MONITORING, checks::LAST_COPY];
+    let excused = || rules.map(|check| no_intact_quorum(&model, &budget, check));
+    assert_eq!(excused(), [false; 3]);
     budget.damage(&[M1, M2], &[]).unwrap();
-    assert_eq!(excused(), (true, [true, true, false]));
+    assert_eq!(excused(), [true, true, false]);
     budget.repaired(M1);
-    assert_eq!(excused(), (true, [false; 3]));
-    budget.repaired(M2);
-    assert_eq!(excused(), (false, [false; 3]));
+    assert_eq!(excused(), [false; 3]);
+}
+
+#[test]
+fn only_a_doubtful_member_is_unpredicted() {
+    let model = Model::default();
+    let is_excused = |member, rule| model.excuses_now(&table::UNPREDICTED, [M1], member, rule);
+    assert!(is_excused(M1, checks::MUST_SERVE) && !is_excused(M2, checks::MUST_SERVE));
+    assert!(!is_excused(M1, checks::SAYS_WHY));
 }
 
 #[test]
@@ -86,13 +88,14 @@ fn an_impairment_excuses_nothing_after_its_end() {
 
 #[test]
 fn only_a_fault_of_a_clock_excuses_the_age_of_a_token() {
-    let is_excused = |name: &str, now_ns, rule| {
+    let is_excused = |name: &str, lifetime, rule| {
         let (name, target) = (name.to_owned(), String::new());
         let fault = FaultSpan { id: 1, name, target, start_ns: 10, end_ns: Some(20) };
-        wrong_clock(&Model::default(), &[fault], now_ns, rule)
+        wrong_clock(&Model::default(), &[fault], lifetime, rule)
     };
-    assert!(is_excused("clock_jump", 30, checks::AUTH_TOKEN_ENDS));
-    assert!(!is_excused("clock_jump", 9, checks::AUTH_TOKEN_ENDS));
-    assert!(!is_excused("clock_jump", 30, checks::AUTH_DECISION));
-    assert!(!is_excused("pause", 30, checks::AUTH_TOKEN_ENDS));
+    assert!(is_excused("clock_step", 19..=30, checks::AUTH_TOKEN_ENDS));
+    assert!(!is_excused("clock_step", 20..=30, checks::AUTH_TOKEN_ENDS));
+    assert!(!is_excused("clock_step", 0..=9, checks::AUTH_TOKEN_ENDS));
+    assert!(!is_excused("clock_step", 19..=30, checks::AUTH_DECISION));
+    assert!(!is_excused("pause", 19..=30, checks::AUTH_TOKEN_ENDS));
 }

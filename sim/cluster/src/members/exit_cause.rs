@@ -92,9 +92,20 @@ impl ShutdownPauses {
     }
 }
 
+/// What the operator has done to a member's files.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Files {
+    /// They may have been deleted or replaced since the member last served.
+    pub(super) are_replaced: bool,
+    /// They come from a copy, which may have had other ids, or a fault may have destroyed the record of the ids.
+    pub(super) may_lack_ids: bool,
+}
+
 /// Returns whether the manual gives this exit for a member that the operator has removed, misconfigured or left in
-/// another history. `is_displaced` means that the operator has also replaced its files.
-pub(super) fn follows_from_operator(cause: Cause, reason: &str, is_displaced: bool) -> bool {
+/// another history.
+pub(super) fn follows_from_operator(cause: Cause, reason: &str, files: Files) -> bool {
+    /// The beginnings of the messages in which a member misses its own data.
+    const LOSSES: [&str; 3] = ["the WAL ", "the state file ", "the data directory "];
     const REFUSALS: [&str; 4] = [
         "cannot apply --force-new-cluster",
         "the cluster has no member at",
@@ -102,9 +113,12 @@ pub(super) fn follows_from_operator(cause: Cause, reason: &str, is_displaced: bo
         "--arbiter is set",
     ];
     match cause {
-        Cause::Lost(_) => true,
+        Cause::Lost(_) if reason.contains(" belongs to ") => {
+            files.are_replaced && files.may_lack_ids
+        }
+        Cause::Lost(_) => files.are_replaced || !LOSSES.iter().any(|it| reason.starts_with(it)),
         // A copy or a restore may be incomplete.
-        Cause::Damaged(_) => is_displaced,
+        Cause::Damaged(_) => files.are_replaced,
         Cause::Own => REFUSALS.iter().any(|it| reason.contains(it)),
         Cause::Error(_) | Cause::Hung => false,
     }
@@ -136,9 +150,17 @@ mod tests {
     #[test]
     fn the_operator_explains_no_failure_of_the_member_itself() {
         // This is the scope of `exit_refused`.
-        let explains = |end: &Cause| follows_from_operator(*end, "a replica's task ended", false);
+        let explains =
+            |end: &Cause| follows_from_operator(*end, "it is rejected", Files::default());
         assert_eq!(ENDS.into_iter().filter(explains).collect::<Vec<_>>(), ENDS[4..6]);
-        assert!(follows_from_operator(Cause::Own, "cannot apply --force-new-cluster", false));
+        let explained = |cause, reason| {
+            [(false, false), (true, false), (true, true)].map(|(are_replaced, may_lack_ids)| {
+                follows_from_operator(cause, reason, Files { are_replaced, may_lack_ids })
+            })
+        };
+        assert_eq!(explained(Cause::Own, "cannot apply --force-new-cluster"), [true; 3]);
+        assert_eq!(explained(ENDS[4], "the data directory is empty"), [false, true, true]);
+        assert_eq!(explained(ENDS[4], "WAL: wal belongs to member 7"), [false, false, true]);
     }
 
     #[test]

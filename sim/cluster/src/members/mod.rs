@@ -36,7 +36,7 @@ use mettle_world::host::moved_peer_url;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 use mettle_world::trace::Kind;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::target::{Boot, Target};
 pub use condition::Condition;
@@ -57,6 +57,7 @@ struct Inner {
     events: mpsc::UnboundedSender<Event>,
     members: BTreeMap<Member, Mutex<MemberProcess>>,
     exits: Mutex<Vec<Stop>>,
+    started: Notify,
     /// Whether a power loss may leave a sector half written.
     tears_sectors: bool,
 }
@@ -80,6 +81,8 @@ struct MemberProcess {
     disk_errors: BTreeMap<FaultId, DiskError>,
     /// Whether the operator put back an old copy of its files, and no exit has revealed that yet.
     has_old_copy: bool,
+    /// Whether its files come from a copy, which may have had other ids.
+    is_copied: bool,
     /// Passes the arguments of the next boot to the node's root task.
     next: Arc<Mutex<Option<BootArgs>>>,
     /// Requests a graceful stop of the running process. `None` once used.
@@ -138,6 +141,7 @@ impl MemberProcess {
             disk_faults: BTreeMap::new(),
             disk_errors: BTreeMap::new(),
             has_old_copy: false,
+            is_copied: false,
             next,
             stop: None,
             stopping_boot: None,
@@ -177,7 +181,9 @@ impl Cluster {
         }
         let (observer, handle, exits) = (observer.clone(), Handle::current(), Mutex::default());
         let tears_sectors = target.capabilities().survives_torn_sectors || spec.unrestricted;
-        let inner = Inner { environment, observer, handle, events, members, exits, tears_sectors };
+        let started = Notify::new();
+        let inner =
+            Inner { environment, observer, handle, events, members, exits, started, tears_sectors };
         let cluster = Cluster(Arc::new(inner));
         for number in Member::all(spec.voters()) {
             cluster.boot(number);
@@ -223,6 +229,12 @@ impl Cluster {
             Some(BootArgs { boot, platform, stop: stop_requested });
         self.note(number, format_args!("starts (boot {})", member.boot_number));
         self.0.handle.restart(member.node);
+        self.0.started.notify_one();
+    }
+
+    /// Waits until a member has started since the last call. Only one task may call this.
+    pub(crate) async fn next_start(&self) {
+        self.0.started.notified().await;
     }
 
     /// Starts a process other than the server on a stopped member's machine.

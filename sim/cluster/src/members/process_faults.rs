@@ -225,6 +225,11 @@ impl Cluster {
         self.member(number).has_old_copy = is_old_copy;
     }
 
+    /// Records whether the operator has made a member's directory from a copy.
+    pub(crate) fn set_copied(&self, number: Member, is_copied: bool) {
+        self.member(number).is_copied = is_copied;
+    }
+
     /// Forgets a fault whose damage is repaired: it explains no further exit. Does nothing for an unknown fault.
     pub fn forget_disk_fault(&self, number: Member, fault: FaultId) {
         self.member(number).disk_faults.remove(&fault);

@@ -11,7 +11,7 @@ use mettle_world::disk::FileClass;
 use mettle_world::member::Member;
 use tokio::sync::mpsc;
 
-use super::exit_cause::{DiskImpact, excuse_for, follows_from_operator};
+use super::exit_cause::{DiskImpact, Files, excuse_for, follows_from_operator};
 use super::{Cluster, Condition, STARTS_PER_MINUTE_MAX};
 use crate::sabotage::sabotaged;
 use crate::target::{Cause, Ended};
@@ -65,9 +65,10 @@ impl Cluster {
         let always = self.model().epoch().is_none()
             || is(Impairment::Contested)
             || !by_disk && (is(Impairment::Displaced) || is(Impairment::ChangingMembership));
-        let by_operator =
-            always && follows_from_operator(cause, &reason, is(Impairment::Displaced));
         let mut member = self.member(number);
+        let may_lack_ids = member.is_copied || !member.disk_faults.is_empty();
+        let files = Files { are_replaced: is(Impairment::Displaced), may_lack_ids };
+        let by_operator = always && follows_from_operator(cause, &reason, files);
         if member.boot_number != boot_number || member.condition != Condition::Up {
             return;
         }

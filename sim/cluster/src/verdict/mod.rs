@@ -10,7 +10,7 @@ pub mod responses;
 use std::collections::BTreeMap;
 
 use mettle_checker::access::AccessHistory;
-use mettle_checker::history::History;
+use mettle_checker::history::{History, Record};
 use mettle_checker::{ClusterSettings, Options, context::Context};
 use mettle_observe::model::{Impairment, Model};
 use mettle_reports::verdict::{Finding, TimelineEvent, Verdict};
@@ -19,7 +19,7 @@ use mettle_spec::RunSpec;
 
 use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
-use crate::excuse::Versions;
+use crate::excuse::{Versions, alarm_periods};
 use crate::outcome::Outcome;
 use crate::target::Target;
 use crate::transcript::{Transcript, first_member};
@@ -40,13 +40,13 @@ pub(crate) struct Finished<'a> {
 pub(crate) fn context(
     spec: &RunSpec,
     outcome: &Outcome,
+    records: &[Record],
     model: &Model,
     target: &dyn Target,
 ) -> Option<Context> {
     if target.capabilities().is_shared {
         return None;
     }
-    let first_ns = |what| model.periods(what).first().map(|(_, time)| time.start);
     let mut context = Context::default();
     context.election_timeout_ms = spec.cluster.election_ms;
     if target.capabilities().handles_edge_cases {
@@ -55,10 +55,18 @@ pub(crate) fn context(
             target.lowered_limit(spec, "max-request-bytes").map(|it| it as u64);
     }
     context.clock_gain_ns = model.clock_gain_ns();
-    context.replaced =
-        model.is_any_impaired(&[Impairment::ChangingMembership, Impairment::Displaced], 0);
-    context.quota_from_ns = first_ns(Impairment::NoSpace);
-    context.corrupt_from_ns = first_ns(Impairment::CorruptAlarm);
+    for (member, time) in [Impairment::ChangingMembership, Impairment::Displaced]
+        .into_iter()
+        .flat_map(|it| model.periods(it))
+    {
+        let from_ns = context.replaced_from_ns.entry(member.into()).or_insert(time.start);
+        *from_ns = time.start.min(*from_ns);
+    }
+    context.replaced = !context.replaced_from_ns.is_empty();
+    context.quota_periods_ns = alarm_periods(model, Impairment::NoSpace, records);
+    context.corrupt_periods_ns = alarm_periods(model, Impairment::CorruptAlarm, records);
+    context.quota_from_ns = context.quota_periods_ns.first().map(|it| it.start);
+    context.corrupt_from_ns = context.corrupt_periods_ns.first().map(|it| it.start);
     context.releases = Versions::with(model, |it| it.by_member.clone());
     context.epochs = model.epochs();
     context.marker_prefix = model.marker_prefix().map(Into::into);

@@ -129,7 +129,9 @@ impl Tools for ServerTools {
         let Some(number) = number else { return &[] };
         let mut scan = Scan::default();
         scan.read(number, bytes);
-        &bytes[..scan.recycled_end().unwrap_or(bytes.len())]
+        // Recovery drops a torn write. Salvage reads past corruption, but not into a recycled file's old contents.
+        let end = if scan.is_damaged(number, bytes) { scan.recycled_end() } else { scan.end() };
+        &bytes[..end.unwrap_or(bytes.len())]
     }
 
     fn is_recycled_segment(&self, bytes: &[u8]) -> bool {

@@ -36,7 +36,9 @@ impl System for Mettle {
         let tuned = config(&seat.plan, seat.member, seat.life);
         let mut config = flags.config(seat.member, seat.life, tuned);
         server::lower_limits(&seat.plan.clone().into(), &mut config);
-        if seat.plan.members == 1 {
+        let has_neighbour =
+            seat.plan.faults.iter().any(|it| it.fault.word().starts_with("neighbour_"));
+        if seat.plan.members == 1 && !has_neighbour {
             // Without a peer listener, a single member does not wait for peers, so short plans keep their timing.
             config.listen_peer.clear();
         }

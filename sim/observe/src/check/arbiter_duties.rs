@@ -13,24 +13,31 @@ use crate::check::{Check, Context, Event, register};
 use crate::model::{Impairment, Role};
 use crate::violation::{MaybeViolation, report_if};
 
-/// The highest index that each machine has ever held. An arbiter cannot know of a later loss.
 #[derive(Debug, Default)]
-struct ArbiterDuties(BTreeMap<Member, u64>);
+struct ArbiterDuties {
+    /// The highest index that each machine has ever held. An arbiter cannot know of a later loss.
+    held: BTreeMap<Member, u64>,
+    /// When some machine first held each of these indexes, and those just below it (ns).
+    first_held_ns: BTreeMap<u64, u64>,
+}
 
 register!(ArbiterDuties, Run, rank = 260);
 
 impl Check for ArbiterDuties {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         let (member, model) = (at.member, at.model);
-        let lacks = |it: &Member, index| self.0.get(it) < Some(&index);
+        let lacks = |it: &Member, index| self.held.get(it) < Some(&index);
         let (index, lacking) = match event {
             Event::Fact(
                 Fact::Acknowledged { index, .. }
                 | Fact::Committed { index, .. }
                 | Fact::Recovered { last: index, .. },
             ) => {
-                let held = self.0.entry(member).or_default();
+                let held = self.held.entry(member).or_default();
                 *held = index.max(*held);
+                if self.first_held_ns.last_key_value().is_none_or(|(last, _)| *last < index) {
+                    self.first_held_ns.insert(index, at.now_ns);
+                }
                 return None;
             }
             Event::Raft(RaftEvent::Hears(_, it)) if it.word == MessageKind::TimeoutNow => {
@@ -51,13 +58,14 @@ impl Check for ArbiterDuties {
                 // The arbiter may act on a report from before such a member joined.
                 let joined =
                     [Impairment::ChangingMembership, Impairment::Displaced, Impairment::Stopped];
+                let written_ns =
+                    self.first_held_ns.range(number..).next().map_or(at.now_ns, |it| *it.1);
                 let is_owed = |it: &Member| {
-                    let now = (*it, at.now_ns..=at.now_ns);
                     *it != member
                         && !model.excuses_rule(
                             &table::REJOINED_MEMBER,
                             &joined,
-                            now,
+                            (*it, written_ns..=at.now_ns),
                             checks::ARBITER_RETAINS,
                         )
                 };
@@ -99,5 +107,8 @@ mod tests {
         run.rules.model.impair(M2, Impairment::Stopped, 0);
         assert!(run.facts(&truncates(8)).is_empty());
         assert_eq!(run.rules.model.excuses().of(&table::REJOINED_MEMBER), 1);
+        run.rules.model.restore(M2, Impairment::Stopped, 1);
+        run.now_ns = 1;
+        assert_eq!(run.facts(&truncates(8)), [checks::ARBITER_RETAINS], "it was back by then");
     }
 }

@@ -1,4 +1,4 @@
-//! Checks that no member reports a problem with a peer before the first fault of a run.
+//! Checks that no member reports a problem with a peer that no fault can have caused.
 //!
 //! Members recover from such problems, for example by reopening the stream, so clients rarely notice a false alarm.
 
@@ -7,7 +7,9 @@ use mettle_scenarios::checks;
 use mettle_scenarios::probes;
 
 use crate::check::{Check, Context, Event, register};
-use crate::model::Impairment;
+use crate::model::Impairment::{
+    ChangingMembership, CorruptLink, Damaged, Displaced, FaultyDisk, Targeted,
+};
 use crate::violation::{MaybeViolation, report_if};
 
 /// Probes that a member can reach only because of a fault.
@@ -19,15 +21,18 @@ pub(super) const ALARMS: [&str; 5] = [
     "peer asks to be taken in anew",
 ];
 
+/// For how many election timeouts after a fault a peer may still notice it.
+const LATE_TIMEOUTS: u64 = 20;
+
 #[derive(Debug, Default)]
-struct FaultFreePeriod {
+struct FalseAlarms {
     /// Whether the check has reported an alarm, or does not apply.
     is_over: bool,
 }
 
-register!(FaultFreePeriod, Run, rank = 290);
+register!(FalseAlarms, Run, rank = 290);
 
-impl Check for FaultFreePeriod {
+impl Check for FalseAlarms {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         let Event::Probe(probe) = event else { return None };
         if !self.is_over && 4 * at.settings.latency_ns >= at.settings.election_ns {
@@ -36,19 +41,29 @@ impl Check for FaultFreePeriod {
             at.model.not_checked(why.to_owned());
             self.is_over = true;
         }
-        let faults = &[Impairment::Targeted];
+        if self.is_over {
+            return None;
+        }
         // Each probe before the first fault exercises this check.
-        at.cases.add(checks::NO_FALSE_ALARM, !self.is_over && !at.model.is_any_impaired(faults, 0));
-        let is_false = !self.is_over
-            && ALARMS.contains(&probe)
-            && !at.excuses(&table::PEER_ALARM, faults, checks::NO_FALSE_ALARM);
-        report_if(is_false, checks::NO_FALSE_ALARM, || {
+        let is_alarm = ALARMS.contains(&probe);
+        at.cases.add(checks::NO_FALSE_ALARM, is_alarm || !at.model.is_any_impaired(&[Targeted], 0));
+        let probe = is_alarm.then(|| probes::name(probe))?;
+        report_if(!is_excused(probe, at), checks::NO_FALSE_ALARM, || {
             self.is_over = true;
-            let member = at.member;
-            let probe = probes::name(probe);
-            format!("{member} reached the probe \"{probe}\" before any fault was injected")
+            format!(
+                "{} reached the probe \"{probe}\", and no fault can have caused that",
+                at.member
+            )
         })
     }
+}
+
+fn is_excused(probe: &str, at: &Context<'_>) -> bool {
+    let recently = at.now_ns.saturating_sub(LATE_TIMEOUTS * at.settings.election_ns)..=at.now_ns;
+    let disks = [FaultyDisk, Damaged, Displaced, ChangingMembership];
+    at.model.excuses_rule(&table::PEER_ALARM, &[Targeted], (at.member, recently), probe)
+        || at.excuses(&table::CORRUPT_LINK, &[CorruptLink], probe)
+        || at.excuses(&table::CHANGED_DISK, &disks, probe)
 }
 
 #[cfg(test)]
@@ -57,14 +72,24 @@ mod tests {
     use crate::fixture::{Fixture, M2};
 
     #[test]
-    fn an_alarm_needs_an_earlier_fault() {
-        let outcome = |fault_ns| {
-            let mut run = Fixture { now_ns: 10, ..Fixture::of::<FaultFreePeriod>() };
+    fn an_alarm_needs_a_fault_of_its_kind() {
+        let outcome = |fault, end_ns, alarm: usize| {
+            let mut run = Fixture { now_ns: 100, ..Fixture::of::<FalseAlarms>() };
             run.rules.settings.election_ns = 1;
-            run.rules.model.impair(M2, Impairment::Targeted, fault_ns);
-            let found = run.check([Event::Probe(ALARMS[0])]);
-            (found.len(), run.rules.model.excuses().of(&table::PEER_ALARM))
+            run.rules.model.impair(M2, fault, 0);
+            run.rules.model.restore(M2, fault, end_ns);
+            let found = run.check([Event::Probe(ALARMS[alarm])]);
+            let excuses = [table::PEER_ALARM, table::CORRUPT_LINK, table::CHANGED_DISK];
+            let used = excuses.into_iter().find(|it| run.rules.model.excuses().of(it) == 1);
+            assert_eq!(found.is_empty(), used.is_some());
+            used.map(|it| it.name)
         };
-        assert_eq!([outcome(10), outcome(11)], [(0, 1), (1, 0)]);
+        assert_eq!([81, 80].map(|end_ns| outcome(Targeted, end_ns, 0)), [Some("peer_alarm"), None]);
+        assert_eq!([1, 3].map(|alarm| outcome(Targeted, 90, alarm)), [None, None]);
+        assert_eq!(
+            [1, 3].map(|alarm| outcome(CorruptLink, 1, alarm)),
+            [Some("corrupt_link"), None]
+        );
+        assert_eq!([1, 3].map(|alarm| outcome(Damaged, 1, alarm)), [None, Some("changed_disk")]);
     }
 }

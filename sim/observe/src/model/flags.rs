@@ -30,6 +30,11 @@ impl Flags {
         }
     }
 
+    /// Returns whether an empty member with these flags may start a cluster without a quorum of this many voters.
+    pub fn may_found_without(&self, voters: usize) -> bool {
+        self.force || !self.existing && self.cluster.len().max(1) < voters
+    }
+
     /// Returns the `mettled` arguments for the member's boot number `start`.
     pub fn args(&self, member: Member, start: u64) -> Vec<String> {
         let Flags { peer_url, cluster, existing, token, force } = self;

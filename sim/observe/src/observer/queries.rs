@@ -115,6 +115,11 @@ impl Observer {
         state.of(member).replacements.log_damaged();
     }
 
+    /// Returns whether a member's WAL has been damaged or replaced, and is not repaired yet.
+    pub fn has_damaged_wal(&self, member: Member) -> bool {
+        self.state().rules.durable.is_damaged(member)
+    }
+
     /// Returns whether a member has replaced its WAL or its state in a process that started at or after `since_ns`.
     pub fn replaced_since(&self, member: Member, since_ns: u64) -> Replaced {
         self.state().of(member).replacements.since(since_ns)

@@ -59,12 +59,13 @@ fn drawn(
 /// Splits the drawn rules into kept and dropped ones. Detecting a disk rollback or an altered state needs undisturbed
 /// peers (`fault::witness`). So such a fault becomes the only one if it is drawn first, and is dropped otherwise.
 fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>) {
-    let sets_back = |rule: &FaultRule| {
-        matches!(
-            rule.fault,
-            Fault::Image(ImageFault::Rollback { .. })
-                | Fault::Process(ProcessFault::AlterState { .. })
-        )
+    let is_maintenance = |rule: &FaultRule| matches!(rule.fault, Fault::Maintenance(_));
+    // The operator's checks allow for an unnoticed rollback.
+    let has_operator = drawn.iter().any(is_maintenance);
+    let sets_back = |rule: &FaultRule| match rule.fault {
+        Fault::Image(ImageFault::Rollback { .. }) => !has_operator,
+        Fault::Process(ProcessFault::AlterState { .. }) => true,
+        _ => false,
     };
     let (mut kept, left_out) = if drawn.first().is_some_and(sets_back) {
         // A drill follows the run, so it disturbs no peer.

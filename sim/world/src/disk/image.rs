@@ -61,6 +61,8 @@ impl Image {
             self.files.insert(path.clone(), new);
             self.classes.insert(path.clone(), other.classes[path]);
             self.contents.insert(new, other.contents.get(id).cloned().unwrap_or_default());
+            self.damaged.remove(&new);
+            self.damaged.extend(other.damaged.get(id).map(|sectors| (new, sectors.clone())));
         }
         self
     }

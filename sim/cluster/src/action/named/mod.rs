@@ -1,7 +1,7 @@
 //! The actions that have a [declaration](mettle_kinds::Declaration) instead of a variant, one file each.
 //!
 //! To add one, write a file with its declaration, its function and a [`register!`](super::registry::register), and
-//! name the file here. The declarations of the first eight are released, and so are in [`mettle_kinds::released`].
+//! name the file here. An action that a shipped scenario names is declared in [`mettle_kinds::released`].
 
 #[cfg(madsim)]
 mod freeze_thread;

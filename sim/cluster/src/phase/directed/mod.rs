@@ -117,6 +117,8 @@ fn prepare(run: &RunContext, test: DirectedTest) -> Outcome<Stream> {
         || matches!(test, DirectedTest::BareQuorum | DirectedTest::LaggingLeaseReader);
     require(is_supported, "a system with etcd's maintenance API")?;
     require(run.target.supports(test), "the built-in server")?;
+    // A test restarts members, and nobody would recover the cluster from the damage that they then find.
+    require(run.spec.unrestricted || !run.lacks_intact_quorum(), "a quorum of intact disks")?;
     for &need in test.needs() {
         let is_met = match need {
             Need::ThreeMembers => run.all_voters().len() >= 3,

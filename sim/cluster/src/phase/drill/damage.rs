@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use mettle_observe::model::Role;
-use mettle_world::disk::{FileClass, Image};
+use mettle_world::disk::{FileClass, Image, Volume};
 use mettle_world::member::Member;
+use mettle_world::stream::FaultId;
 
-use super::process::describe;
+use super::process::{Stop, describe};
 use super::{Drill, Outcome, with_urls};
 use crate::action::operator::oracle::Directory::{
     self, Intact, OldCopy, StateLost, WalLost, Wiped,
@@ -114,6 +115,43 @@ impl Drill {
         self.start_rest().await
     }
 
+    /// Rolls back all members but one, which then loses its WAL. Its repair must keep the writes that only it has.
+    pub(super) async fn outlive(&mut self) -> Outcome {
+        let member = self.pick_node(|it| it.role != Role::Arbiter);
+        if !self.can_spare(&[member]) {
+            return Ok(());
+        }
+        let (others, before) = (self.others(member), self.contents.clone());
+        let images = self.copy(&others, false).await?;
+        let newest = std::mem::replace(&mut self.contents, before).remove(&0).unwrap_or_default();
+        // A graceful stop leaves the writes in the state as well as in the WAL.
+        self.stop_by(member, Stop::Graceful).await;
+        self.stop(&others).await;
+        self.step(format!("put back the copies of all but {member}"));
+        for (other, image) in images {
+            self.operator.put_back(other, &image);
+            self.start(other).await;
+        }
+        self.verify().await?;
+        self.write().await?;
+        let (fault, disks) = (self.operator.fault, self.disks().clone());
+        let marker = newest.marker().unwrap_or_default();
+        if self.one_in(3)
+            || !disks.with(member, |it, now_ns| corrupt_before(it, now_ns, fault, marker))
+        {
+            self.step(format!("delete the WAL of {member}"));
+            disks.lose(fault, member, FileClass::Wal);
+        } else if self.one_in(2) {
+            self.step(format!("corrupt the WAL of {member}, and delete its state"));
+            disks.lose(fault, member, FileClass::State);
+        } else {
+            self.step(format!("corrupt the WAL of {member}"));
+        }
+        self.node(member).directory = WalLost;
+        self.start_rest().await?;
+        self.check_kept(member, &newest)
+    }
+
     /// Starts a member on the directory of another, or as an arbiter. That must leave the directory usable.
     pub(super) async fn misplace(&mut self) -> Outcome {
         let [member, owner] = [(); 2].map(|()| self.pick_node(Node::is_data_voter));
@@ -135,4 +173,13 @@ impl Drill {
         self.operator.machines.roles.insert(member, Role::Data);
         self.start_rest().await
     }
+}
+
+/// Flips a bit in the WAL's write of `value`, but not in the value. Returns `false` if the WAL no longer has it.
+fn corrupt_before(volume: &mut Volume, now_ns: u64, fault: FaultId, value: &[u8]) -> bool {
+    let mut files = volume.durable_files(now_ns, "wal").into_iter();
+    let found = files.rfind(|(name, ..)| name.strip_suffix(".wal").is_some()).and_then(
+        |(_, file, bytes)| Some((file, bytes.windows(value.len()).position(|it| it == value)?)),
+    );
+    found.inspect(|(file, at)| volume.rot_at(now_ns, fault, *file, *at as u64 - 1)).is_some()
 }

@@ -49,11 +49,28 @@ impl Drill {
             if self.one_in(2) {
                 self.start(left_out).await;
                 self.verify().await?;
+            } else if self.node(left_out).role == Role::Data && !self.node(left_out).is_running {
+                // It has no quorum among the members that it lists, but one of them has a leader.
+                self.force_again(left_out).await?;
             }
         }
         others.iter().try_for_each(|it| self.check_kept(*it, &newest))?;
         self.discard(&self.others(member)).await;
         Ok(())
+    }
+
+    /// Tries the flag on a member that a force has left out, unless it has spent the flag on an earlier force.
+    async fn force_again(&mut self, member: Member) -> Outcome {
+        if self.has_spent_force(member) {
+            return Ok(());
+        }
+        self.start_forced(member).await?;
+        self.operator.set_force(member, false);
+        Ok(())
+    }
+
+    fn has_spent_force(&self, member: Member) -> bool {
+        self.operator.copy(member).files().any(|(path, _)| path == "cluster.forced")
     }
 
     /// Follows the manual's procedure for a lost quorum.
@@ -67,7 +84,7 @@ impl Drill {
 
     /// Restarts a member without the flag, if it has applied that before.
     async fn rearm(&mut self, member: Member) -> Outcome {
-        if !self.operator.copy(member).files().any(|(path, _)| path == "cluster.forced") {
+        if !self.has_spent_force(member) {
             return Ok(());
         }
         self.stop(&[member]).await;

@@ -221,6 +221,10 @@ impl Drill {
             };
             Box::pin(self.incident(name)).await?;
         }
+        if self.one_in(2) {
+            self.settle().await?;
+            Box::pin(self.incident("outlive")).await?;
+        }
         self.write().await
     }
 
@@ -247,6 +251,7 @@ impl Drill {
             "separate" => self.separate().await,
             "roll_back" => self.roll_back().await,
             "misplace" => self.misplace().await,
+            "outlive" => self.outlive().await,
             _ => unreachable!("`{NAME}` declares the step `{name}`, but does not implement it"),
         }
     }

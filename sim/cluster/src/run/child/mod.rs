@@ -136,7 +136,7 @@ fn run_and_check(
             outcome.violations.push(Violation { rule: rule.name(), reason, at_ns });
         }
     }
-    let context = verdict::context(spec, &outcome, ledger.model(), target);
+    let context = verdict::context(spec, &outcome, &history.records, ledger.model(), target);
     let (context, ledger) = (context.as_ref(), &ledger);
     let run = Finished { spec, target, outcome: &outcome, history: &history, ledger, context };
     let (verdict, placed) = verdict::check(run, args.steps)?;

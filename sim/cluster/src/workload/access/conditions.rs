@@ -33,9 +33,14 @@ impl Actor {
         self.switches(0).iter().any(|it| it.call_ns > at_ns && it.return_ns.is_some())
     }
 
-    /// Returns whether a wall clock that may have been wrong excuses that a member broke `rule`.
-    pub(super) fn excuses_clock(&self, rule: &str) -> bool {
-        excuse::wrong_clock(self.run.model(), &self.run.ledger.spans(), self.now_ns(), rule)
+    /// Returns whether a clock that was wrong since a login at `login_ns` excuses that a member broke `rule`.
+    pub(super) fn excuses_clock(&self, login_ns: u64, rule: &str) -> bool {
+        excuse::wrong_clock(
+            self.run.model(),
+            &self.run.ledger.spans(),
+            login_ns..=self.now_ns(),
+            rule,
+        )
     }
 
     /// Turns to a member that no action targets, if there is one. A call that times out checks nothing.

@@ -94,6 +94,7 @@ impl Actor {
         if self.now_ns() + idle_ns > self.run.spec.duration_ns {
             return Ok(());
         }
+        let login_ns = self.now_ns();
         let token = self.root().authenticate(APP.to_owned(), 0).await?;
         self.read_with(token.clone(), false).await?;
         self.run.sleep_ns(idle_ns).await;
@@ -107,7 +108,7 @@ impl Actor {
             if self.is_enforced_since(call_ns) {
                 let reason =
                     format!("a token outlived its TTL without being used: at {}", self.member);
-                let holds = is_expired || self.excuses_clock(checks::AUTH_TOKEN_ENDS);
+                let holds = is_expired || self.excuses_clock(login_ns, checks::AUTH_TOKEN_ENDS);
                 self.run.verify(checks::AUTH_TOKEN_ENDS, holds, reason);
             }
             self.move_on();

@@ -12,6 +12,7 @@ use mettle_world::trace::Kind;
 
 use super::{Machines, TIMEOUT};
 use crate::action::operator::maintenance::markers::Markers;
+use crate::action::repair;
 use crate::context::RunContext;
 use crate::target::{Placement, Settings};
 
@@ -57,7 +58,14 @@ impl Machines for RunContext {
         self.observer.disk_damaged(member, Damage::Once);
         Markers::of(self).displace(self, member);
         self.cluster.set_old_copy(member, false);
+        self.cluster.set_copied(member, image.is_some());
         self.environment.disk.roll_back(fault, member, image.unwrap_or(&Image::default()));
+        if image.is_some() {
+            repair::inherit(self, member);
+        } else {
+            self.model().impair(member, Impairment::Wiped, self.now_ns());
+            self.model().restore(member, Impairment::Wiped, self.now_ns() + 1);
+        }
     }
 
     fn start_tool(&self, member: Member, on: Member) -> (Settings, Platform) {

@@ -12,7 +12,7 @@ use crate::target::RestoreOptions;
 impl Maintainer {
     /// Saves a snapshot for a later restore, from a running member or from its directory.
     pub(super) async fn save_backup(&mut self, member: Member, offline: bool) -> bool {
-        let epoch = self.epoch_of(member);
+        let epoch = self.data.epoch_of(member);
         let saved = if offline {
             self.operator.stop(&[member]).await;
             let saved = self.operator.save(member, member).await;
@@ -77,7 +77,7 @@ impl Maintainer {
         let voters = model.listed_voters();
         let keeps_members =
             cluster.len() == voters.len() && cluster.iter().all(|(it, _)| voters.contains(it));
-        self.expose_restored(
+        self.data.expose_restored(
             &group,
             keys.into_iter().map(|(key, ..)| key).collect(),
             !keeps_members,

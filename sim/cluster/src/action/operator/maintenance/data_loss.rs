@@ -1,20 +1,21 @@
-//! Decides which operator actions may start a new epoch (a history that lacks some acknowledged writes), and which
+//! Decides which operator actions and faults may start a new epoch (a history that lacks some acknowledged writes), and which
 //! writes must survive into it.
 //!
-//! A restore and `--force-new-cluster` always may. A wipe or a restored old copy may only if the members that lack a
+//! A restore and `--force-new-cluster` always may. A wipe, an old copy or a damaged WAL may only if the members that lack a
 //! write can form a quorum. Even then the write must survive if a *witness*, a member that holds it, stayed reachable.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use mettle_checker::epochs::{Reset, Start};
 use mettle_checker::history::Blob;
-use mettle_observe::model::Machine;
+use mettle_observe::model::{Impairment, Machine, Model};
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 
-use super::copies::committed;
+use super::copies::{LastCopies, committed};
 use super::markers::{Markers, key};
-use super::{Maintainer, outsiders};
+use super::outsiders;
 use crate::action::operator::oracle::Directory;
 use crate::context::RunContext;
 
@@ -34,8 +35,17 @@ pub(super) struct Amnesia {
 }
 
 impl Amnesia {
-    pub(super) const FOUNDER: Amnesia =
-        Amnesia { since_ns: 0, voters: None, directory: Directory::New };
+    const FOUNDER: Amnesia = Amnesia { since_ns: 0, voters: None, directory: Directory::New };
+}
+
+/// What was known of a directory when it was copied.
+#[derive(Clone, Copy)]
+pub(in crate::action) struct Origin {
+    at_ns: u64,
+    /// A lower bound on the number of voters in it.
+    voters: usize,
+    /// How many actions may have begun another history before it, unless its own history is in doubt.
+    resets: Option<usize>,
 }
 
 #[derive(Clone)]
@@ -48,15 +58,52 @@ pub(super) struct Exposure {
 #[derive(Clone)]
 struct Witnessed {
     writes: Vec<Blob>,
-    action: u32,
+    action: Option<u32>,
     until_ns: u64,
     /// The members that run on an old copy of their data directory. They must catch up before `until_ns`.
     copies: Vec<Member>,
 }
 
-impl Maintainer {
-    pub(super) fn forget(&mut self, member: Member, directory: Directory, voters: Option<usize>) {
-        self.amnesia.insert(member, Amnesia { since_ns: self.now_ns(), voters, directory });
+/// Tracks what each member may have lost. The operator and the faults that damage disks report to it.
+#[derive(Clone)]
+pub(super) struct DataTracker {
+    pub(super) run: RunContext,
+    pub(super) markers: Arc<Markers>,
+    state: Arc<Mutex<State>>,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    pub(super) amnesia: BTreeMap<Member, Amnesia>,
+    pub(super) copies: LastCopies,
+}
+
+impl DataTracker {
+    pub(super) fn of(run: &RunContext) -> DataTracker {
+        let founders = run.model().members().into_iter().map(|it| (it, Amnesia::FOUNDER));
+        let state = || Mutex::new(State { amnesia: founders.collect(), ..State::default() });
+        DataTracker {
+            run: run.clone(),
+            markers: Markers::of(run),
+            state: run.model().shared(state),
+        }
+    }
+
+    pub(super) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().expect("no holder panics")
+    }
+
+    pub(super) fn model(&self) -> &Model {
+        self.run.model()
+    }
+
+    pub(super) fn now_ns(&self) -> u64 {
+        self.run.now_ns()
+    }
+
+    /// Records that a member may have lost durable state.
+    pub(super) fn forget(&self, member: Member, directory: Directory, voters: Option<usize>) {
+        self.state().amnesia.insert(member, Amnesia { since_ns: self.now_ns(), voters, directory });
         // It may now join an outsider.
         if self.model().is_outside(member) || outsiders::exist(&self.run) {
             outsiders::separate(&self.run, &[member], true);
@@ -73,9 +120,33 @@ impl Maintainer {
         self.markers.state().exposures = exposures;
     }
 
+    pub(super) fn origin(&self, member: Member) -> Origin {
+        let resets = (!self.has_lost_data()).then(|| self.markers.state().exposures.len());
+        Origin { at_ns: self.now_ns(), voters: self.fewest_voters(member), resets }
+    }
+
+    /// Records that a member's directory is now an old copy.
+    pub(super) fn note_old_copy(&self, member: Member, origin: Origin) {
+        self.run.cluster.set_old_copy(member, true);
+        self.forget(member, Directory::WalLost, Some(origin.voters));
+        let resets = self.markers.state().exposures.len();
+        let is_other_member =
+            self.model().is_impaired(member, &[Impairment::ChangingMembership], origin.at_ns);
+        if origin.resets != Some(resets) || is_other_member {
+            self.markers.doubt(&self.run);
+        }
+    }
+
     pub(super) fn amnesia(&self, member: Member) -> Option<Amnesia> {
-        let amnesia = self.amnesia.get(&member).copied();
-        amnesia.filter(|amnesia| self.markers.served_since(member, amnesia.since_ns).is_none())
+        let amnesia = self.state().amnesia.get(&member).copied();
+        let has_founded = |it: &Amnesia| {
+            it.since_ns == 0
+                && self.run.capabilities().recovers_stored_writes
+                && self.run.observer.holds_a_log(member)
+        };
+        amnesia.filter(|it| {
+            self.markers.served_since(member, it.since_ns).is_none() && !has_founded(it)
+        })
     }
 
     /// Returns the open epoch, if a member's directory is known to belong to it.
@@ -87,7 +158,7 @@ impl Maintainer {
     /// Returns whether a member is in the middle of a rejoin, which voids its old WAL even if that reappears intact.
     pub(super) fn is_rejoining(&self, member: Member) -> bool {
         self.run.observer.rejoin_proposed(member).is_some_and(|proposed_ns| {
-            self.amnesia.get(&member).is_none_or(|it| it.since_ns <= proposed_ns)
+            self.state().amnesia.get(&member).is_none_or(|it| it.since_ns <= proposed_ns)
                 && self.markers.served_since(member, proposed_ns).is_none()
         })
     }
@@ -114,7 +185,7 @@ impl Maintainer {
     }
 
     fn expose(
-        &mut self,
+        &self,
         start: Start,
         member: Option<Member>,
         overlaps: bool,
@@ -131,7 +202,7 @@ impl Maintainer {
         self.markers.doubt(&self.run);
     }
 
-    pub(super) fn expose_forced(&mut self, member: Member) {
+    pub(super) fn expose_forced(&self, member: Member) {
         let held = self.held_by(member);
         let acks = self.markers.acks().into_iter().filter(|ack| held.contains(&ack.number));
         let kept = acks.map(|ack| key(ack.number)).collect();
@@ -140,25 +211,34 @@ impl Maintainer {
     }
 
     /// Records a restore. `overlaps` means that the old and new voters differ, so both clusters can have a quorum.
-    pub(super) fn expose_restored(&mut self, group: &[Member], saved: Vec<Blob>, overlaps: bool) {
+    pub(super) fn expose_restored(&self, group: &[Member], saved: Vec<Blob>, overlaps: bool) {
         let is_lagging = |member: &Member| self.fewest_voters(*member) < self.voters();
-        let overlaps = overlaps || self.in_service().iter().chain(group).any(is_lagging);
+        let in_service = self.model().machines(|it| it.is_enabled);
+        let overlaps = overlaps || in_service.iter().chain(group).any(is_lagging);
         self.expose(Start::Snapshot(saved), None, overlaps, None);
     }
 
-    /// Records the data loss that is permitted after an action has replaced the directories of `group`.
-    pub(super) fn assess(&mut self, group: &[Member]) {
-        let amnesiacs: BTreeMap<_, _> =
-            self.amnesia.keys().filter_map(|it| Some((*it, self.amnesia(*it)?))).collect();
+    /// Records that a member without data may join an unrelated cluster.
+    pub(super) fn expose_unrelated(&self, member: Member) {
+        outsiders::separate(&self.run, &[member], false);
+        self.expose(Start::Keeping(BTreeSet::new()), None, true, None);
+    }
+
+    /// Records the data loss that is permitted after `action`, or else a fault, has changed the directories of `group`.
+    /// They start after `delay_ns`.
+    pub(super) fn assess(&self, group: &[Member], action: Option<u32>, delay_ns: u64) {
+        let amnesiacs: BTreeMap<_, _> = Member::all(self.run.spec.members)
+            .filter_map(|it| Some((it, self.amnesia(it)?)))
+            .collect();
         let is_amnesiac = |member: &Member| amnesiacs.contains_key(member);
         let (model, voters) = (self.model().clone(), self.model().listed_voters());
         let forced: Vec<_> =
-            group.iter().copied().filter(|it| self.operator.flags(*it).force).collect();
+            group.iter().copied().filter(|it| model.machine(*it).flags.force).collect();
         for member in forced {
             self.expose_forced(member);
         }
         let quorum = |(member, amnesia): (&Member, &Amnesia)| {
-            let flags = self.operator.flags(*member);
+            let flags = model.machine(*member).flags;
             let founders = if flags.existing { self.voters() } else { flags.cluster.len() };
             amnesia.voters.unwrap_or(usize::MAX).min(founders.max(1)) / 2 + 1
         };
@@ -198,8 +278,7 @@ impl Maintainer {
             !self.has_lost_data() && amnesiacs.keys().all(|it| is_listed(model.machine(*it)));
         let witnesses = voters.iter().filter(|it| is_plain && is_witness(it));
         let held = witnesses.flat_map(|member| committed(&self.held_by(*member), &acks));
-        let (writes, action) = (held.map(key).collect(), self.operator.fault.0);
-        let until_ns = now_ns + self.duration_ns + AFTER_NS;
+        let (writes, until_ns) = (held.map(key).collect(), now_ns + delay_ns + AFTER_NS);
         let witnessed = Witnessed { writes, action, until_ns, copies };
         let exposed = amnesiacs
             .keys()
@@ -220,7 +299,8 @@ pub(super) fn resets(run: &RunContext, markers: &Markers) -> Vec<Reset> {
         if let (Start::Keeping(kept), Some(Witnessed { writes, action, until_ns, copies })) =
             (&mut reset.start, witnessed)
         {
-            let mut others = spans.iter().filter(|it| it.id != action && it.start_ns < until_ns);
+            let mut others =
+                spans.iter().filter(|it| Some(it.id) != action && it.start_ns < until_ns);
             let is_disturbed =
                 others.any(|it| it.end_ns.is_none_or(|ns| ns + BEFORE_NS > reset.at_ns));
             let has_caught_up =

@@ -5,6 +5,7 @@ use std::time::Duration;
 use mettle_world::disk::{FileClass, Image};
 use mettle_world::member::Member;
 
+use super::data_loss::Origin;
 use super::{Maintainer, outsiders};
 use crate::action::operator::oracle::Directory;
 
@@ -15,10 +16,7 @@ const ROLLING_PAUSE: Duration = Duration::from_millis(700);
 
 pub(super) struct DataCopy {
     image: Image,
-    /// A lower bound on the number of voters in it.
-    voters: usize,
-    /// How many actions may have begun another history before it, unless its own history is in doubt.
-    resets: Option<usize>,
+    origin: Origin,
 }
 
 impl Maintainer {
@@ -38,11 +36,7 @@ impl Maintainer {
                 self.run.sleep(ROLLING_PAUSE).await;
                 image
             };
-            if self.run.budget.is_whole(member) {
-                let resets = (!self.has_lost_data()).then(|| self.markers.state().exposures.len());
-                let voters = self.fewest_voters(member);
-                self.copies.insert(member, DataCopy { image, voters, resets });
-            }
+            self.copies.insert(member, DataCopy { image, origin: self.data.origin(member) });
         }
         true
     }
@@ -54,15 +48,10 @@ impl Maintainer {
         outsiders::separate(&self.run, group, true);
         self.removing(group, |it, member| it.operator.put_back(member, &it.copies[&member].image));
         for member in group {
-            self.run.cluster.set_old_copy(*member, true);
-            self.forget(*member, Directory::WalLost, Some(self.copies[member].voters));
-            let resets = self.markers.state().exposures.len();
-            if self.copies[member].resets != Some(resets) {
-                self.markers.doubt(&self.run);
-            }
+            self.data.note_old_copy(*member, self.copies[member].origin);
         }
         self.assess(group);
-        self.confirm_quorum(self.duration_ns).await;
+        outsiders::confirm_quorum(&self.run, self.duration_ns).await;
         self.operator.start(group);
         true
     }
@@ -77,9 +66,11 @@ impl Maintainer {
     /// Starts members before their WAL disks are mounted, and restarts them afterwards.
     pub(super) async fn mount_late(&mut self, group: &[Member]) -> bool {
         self.operator.stop(group).await;
-        self.check_copies();
+        self.data.check_copies();
         let copies: Vec<_> = group.iter().map(|it| (*it, self.operator.copy(*it))).collect();
         for (member, whole) in &copies {
+            let held = self.data.search(*member, |_| true);
+            self.data.state().copies.unmounted.extend(held);
             let unmounted = whole.clone().with_files_of(FileClass::Wal, &Image::default());
             self.operator.put_back(*member, &unmounted);
         }
@@ -95,15 +86,16 @@ impl Maintainer {
         });
         for &member in &repaired {
             outsiders::separate(&self.run, &[member], true);
-            self.forget(member, Directory::WalLost, Some(self.fewest_voters(member)));
+            self.data.forget(member, Directory::WalLost, Some(self.data.fewest_voters(member)));
         }
         for (member, whole) in &copies {
             self.operator.mount_wal(*member, whole);
         }
-        self.note_removed();
+        self.data.state().copies.unmounted.clear();
+        self.data.note_removed();
         self.assess(&repaired);
         if !repaired.is_empty() {
-            self.confirm_quorum(0).await;
+            outsiders::confirm_quorum(&self.run, 0).await;
         }
         self.operator.start(group);
         true
@@ -113,17 +105,16 @@ impl Maintainer {
     pub(super) fn discard(&mut self, group: &[Member], next: Directory) {
         self.removing(group, |it, member| it.operator.wipe(member));
         for member in group {
-            self.forget(*member, next, None);
+            self.data.forget(*member, next, None);
         }
     }
 
     /// Replaces the data directories of `group`, and records which writes that removed.
     fn removing(&mut self, group: &[Member], replace: impl Fn(&Maintainer, Member)) {
-        self.check_copies();
+        self.data.check_copies();
         for &member in group {
             replace(self, member);
         }
-        self.removals_ns.insert(self.now_ns());
-        self.note_removed();
+        self.data.note_removed();
     }
 }

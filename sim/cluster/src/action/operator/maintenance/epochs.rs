@@ -58,7 +58,7 @@ pub(super) fn is_contested(run: &RunContext) -> bool {
 
 /// Begins and opens each epoch as soon as it can, and notices when the cluster is whole again.
 pub(super) async fn advance(run: RunContext, client: Client, markers: Arc<Markers>) {
-    let (model, mut boots) = (run.model(), BTreeMap::new());
+    let model = run.model();
     for turn in (0..).take_while(|_| !markers.is_stopped()) {
         run.sleep(POLL).await;
         if super::turns(&run).try_read().is_ok()
@@ -66,7 +66,6 @@ pub(super) async fn advance(run: RunContext, client: Client, markers: Arc<Marker
         {
             maintainer.check_displaced();
         }
-        outsiders::separate_restarted(&run, &mut boots);
         let active = latest_to_serve(&run, &markers);
         if is_contested(&run)
             && active.is_some_and(|it| model.is_outside(it))

@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use mettle_excuses::table::UNPREDICTED;
 use mettle_observe::model::{Flags, Role};
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
 use super::markers::READ_NS;
-use super::members::{list_at, set_list};
+use super::members::set_list;
 use super::{Maintainer, epochs, outsiders};
 use crate::action::operator::oracle::{Directory, REMINDER_NS};
+use crate::action::repair;
 use crate::outcome::Convergence;
 
 /// Time allowed for separated members to reconnect.
@@ -46,9 +48,13 @@ impl Maintainer {
                 _ => run.sleep(Duration::from_secs(1)).await,
             }
         };
-        self.check_copies();
+        self.data.check_copies();
         self.check_one_cluster(&serving).await;
         self.check_explained(&silent);
+        let doubtful = self.markers.state().doubtful.clone();
+        for &member in &silent {
+            run.model().excuses_now(&UNPREDICTED, doubtful.clone(), member, checks::MUST_SERVE);
+        }
         if serving.keys().all(|it| run.model().machine(*it).role == Role::Arbiter) {
             self.check_recoverable().await;
         } else {
@@ -138,37 +144,12 @@ impl Maintainer {
         }
     }
 
-    /// Checks that no member serves as a single-member cluster while a cluster with the same id lists it.
-    async fn check_one_cluster(&self, serving: &BTreeMap<Member, u64>) {
-        let mut lists = BTreeMap::new();
-        for &member in serving.keys() {
-            let listed = list_at(&self.run, &self.operator.client, member).await;
-            lists.extend(listed.map(|listed| (member, listed)));
-        }
-        for (lone, _) in lists.iter().filter(|(_, listed)| listed.len() == 1) {
-            let url = &self.operator.flags(*lone).peer_url;
-            let rival = lists.iter().find(|(other, listed)| {
-                *other != lone
-                    && serving[other] == serving[lone]
-                    && listed.iter().any(|(_, it)| it.url == *url)
-            });
-            self.run.count_case(checks::ONE_CLUSTER);
-            if let Some((other, _)) = rival {
-                let reason = format!(
-                    "{lone} serves as a single-member cluster, while {other} serves a cluster with the same id that \
-                     lists {lone} as a member"
-                );
-                self.run.violate(checks::ONE_CLUSTER, reason);
-            }
-        }
-    }
-
     /// Follows the documented disaster recovery: stops all members and tries `--force-new-cluster` on each, starting
     /// with the one that holds the most writes. If every attempt fails, salvages that member's directory.
     async fn check_recoverable(&mut self) {
         let mut members = self.model().machines(|it| it.is_enabled && it.role == Role::Data);
-        members.retain(|member| self.run.budget.is_whole(*member) && self.has_data(*member));
-        members.sort_by_cached_key(|member| std::cmp::Reverse(self.held_by(*member).len()));
+        members.retain(|member| self.run.budget.is_whole(*member) && self.data.has_data(*member));
+        members.sort_by_cached_key(|member| std::cmp::Reverse(self.data.held_by(*member).len()));
         for &member in &members {
             self.run.count_case(checks::RECOVERABLE);
             // `--force-new-cluster` takes effect again only after a start without it.
@@ -197,16 +178,16 @@ impl Maintainer {
         }
     }
 
-    /// Starts over after the operator has discarded every copy, so that the final checks still have a cluster.
+    /// Starts over after every copy was discarded or damaged, so that the final checks still have a cluster.
     async fn found_empty_cluster(&mut self) {
         let members = self.model().machines(|it| it.is_enabled && it.role == Role::Data);
-        let is_intact = members.iter().all(|it| self.run.budget.is_whole(*it));
-        let Some(&member) = members.first().filter(|_| is_intact) else { return };
+        let Some(&member) = members.first() else { return };
         self.abandon(&self.in_service());
         epochs::end(&self.run);
         self.discard(&[member], Directory::Intact);
+        repair::replace_disk(&self.run, member);
         let alone = vec![(member, self.operator.flags(member).peer_url)];
-        self.expose_restored(&[member], Vec::new(), true);
+        self.data.expose_restored(&[member], Vec::new(), true);
         self.declare(&alone);
         let token = Some("empty".to_owned());
         self.operator

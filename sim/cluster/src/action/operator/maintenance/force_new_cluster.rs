@@ -20,14 +20,19 @@ impl Maintainer {
         let stopped = if stop_others { self.in_service() } else { vec![member] };
         self.operator.stop(&stopped).await;
         self.run.sleep_until(self.now_ns() + self.duration_ns).await;
-        let (is_first, has_data) = (self.forced.insert(member), self.has_data(member));
-        let inherited = self.epoch_of(member).zip(self.run.observer.revision_of(member));
+        let (is_first, has_data) = (self.forced.insert(member), self.data.has_data(member));
+        let is_whole = self.run.budget.is_whole(member);
+        let inherited = self
+            .data
+            .epoch_of(member)
+            .filter(|_| is_whole)
+            .zip(self.run.observer.revision_of(member));
         let alone = [(member, self.operator.flags(member).peer_url)];
         self.operator.set_force(member, true);
-        self.expose_forced(member);
+        self.data.expose_forced(member);
         self.markers.displace(&self.run, member);
-        // The flag acts once, and etcd ignores it in an empty directory.
-        let is_certain = is_first && has_data;
+        // The flag acts once, etcd ignores it in an empty directory, and a damaged one may refuse it.
+        let is_certain = is_first && has_data && is_whole;
         let has_begun = is_certain && self.in_service().is_empty();
         if has_begun {
             self.declare(&alone);
@@ -43,6 +48,8 @@ impl Maintainer {
         let listed =
             if is_served { list_at(&self.run, &self.operator.client, member).await } else { None };
         let size = listed.map_or(0, |it| it.len());
+        // A fault may have destroyed the directory since.
+        let is_certain = is_certain && self.run.budget.is_whole(member);
         if is_certain && has_quorum && self.is_undisturbed(member, calm_ns) {
             self.run.ledger.count(Row::ForcedBesideQuorum.counter(), 1);
             let reason =

@@ -49,6 +49,8 @@ pub(in crate::action::operator) struct Markers(Mutex<State>);
 pub(super) struct State {
     sent: u32,
     is_stopped: bool,
+    /// Whether the operator's final checks have ended.
+    pub(super) has_concluded: bool,
     pub(super) acks: Vec<Ack>,
     /// The call and return times of the requests that show a member to be in a working cluster (ns).
     served: BTreeMap<Member, Vec<(u64, u64)>>,

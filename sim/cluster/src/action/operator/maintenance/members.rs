@@ -32,7 +32,7 @@ impl Maintainer {
         let Some(Progress { is_learner, .. }) =
             self.change(member, Change::Add { is_learner }).await
         else {
-            self.amnesia.remove(&member);
+            self.data.state().amnesia.remove(&member);
             return false;
         };
         self.model().update(member, |it| {
@@ -115,7 +115,7 @@ impl Maintainer {
         }
         // A member whose directory is still empty may found a new cluster with these flags.
         let empty: Vec<_> =
-            group.iter().copied().filter(|it| self.amnesia(*it).is_some()).collect();
+            group.iter().copied().filter(|it| self.data.amnesia(*it).is_some()).collect();
         self.assess(&empty);
         self.start_later(group).await
     }

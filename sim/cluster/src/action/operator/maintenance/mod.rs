@@ -3,6 +3,7 @@
 pub(super) mod alarms;
 mod backups;
 mod copies;
+pub(in crate::action) mod damage;
 mod data_loss;
 mod directories;
 mod epochs;
@@ -10,6 +11,8 @@ mod final_checks;
 mod force_new_cluster;
 pub(super) mod markers;
 mod members;
+mod neighbour;
+mod one_cluster;
 mod outsiders;
 mod prediction;
 
@@ -33,7 +36,7 @@ use crate::action::registry::{Scheduling, Turn};
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 use crate::outcome::{Convergence, Outcome};
-use data_loss::Amnesia;
+use data_loss::DataTracker;
 use directories::DataCopy;
 use markers::Markers;
 
@@ -53,11 +56,7 @@ struct Maintainer {
     /// The latest snapshot, and the epoch that it belongs to.
     backup: Option<(Vec<u8>, Option<usize>)>,
     token: Option<String>,
-    amnesia: BTreeMap<Member, Amnesia>,
-    /// The markers that may be lost, because the operator removed every disk that held them as committed.
-    removed: BTreeSet<u32>,
-    /// When the operator deleted files.
-    removals_ns: BTreeSet<u64>,
+    data: DataTracker,
     /// The machines that have been started with `--force-new-cluster`.
     forced: BTreeSet<Member>,
 }
@@ -124,18 +123,16 @@ pub(in crate::action) async fn run(
 
 impl Maintainer {
     fn new(run: &RunContext, first: &PlannedAction) -> Maintainer {
-        let (copies, backup, removed, removals_ns, forced) = Default::default();
+        let (copies, backup, forced) = Default::default();
         Maintainer {
             run: run.clone(),
             operator: Operator::of(run, first.id),
             markers: Markers::start(run),
             duration_ns: first.duration_ns,
             token: run.model().machine(Member::first()).flags.token,
-            amnesia: run.model().members().into_iter().map(|it| (it, Amnesia::FOUNDER)).collect(),
+            data: damage::watch(run),
             copies,
             backup,
-            removed,
-            removals_ns,
             forced,
         }
     }
@@ -182,8 +179,7 @@ impl Maintainer {
                 if let Some(cluster) = successor {
                     self.move_to(&cluster, false);
                 }
-                (fitting, what) = (model.machines(|it| it.listed.is_none()), "free and undamaged");
-                fitting.retain(|it| run.budget.is_whole(*it));
+                (fitting, what) = (model.machines(|it| it.listed.is_none()), "free");
                 if !matches!(target, Target::Group(Group::Member(_) | Group::Struck)) {
                     target = Target::Group(Group::All);
                 }
@@ -230,6 +226,11 @@ impl Maintainer {
         self.model().machines(|it| it.is_enabled)
     }
 
+    /// Records the data loss that is permitted after the current action has changed the directories of `group`.
+    fn assess(&self, group: &[Member]) {
+        self.data.assess(group, Some(self.operator.fault.0), self.duration_ns);
+    }
+
     /// Waits for the duration of the current action, and then starts machines.
     async fn start_later(&mut self, group: &[Member]) -> bool {
         self.run.sleep_until(self.now_ns() + self.duration_ns).await;
@@ -245,6 +246,8 @@ pub(crate) async fn conclude(run: &RunContext) -> Option<Convergence> {
     let maintainer = maintainer.as_mut()?;
     maintainer.markers.stop();
     let result = Box::pin(maintainer.conclude()).await.err();
+    neighbour::check(run).await;
+    maintainer.markers.state().has_concluded = true;
     for member in run.model().members() {
         run.model().restore(member, Impairment::Displaced, maintainer.now_ns() + 5 * SECOND);
     }

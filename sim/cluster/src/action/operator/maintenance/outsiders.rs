@@ -3,12 +3,12 @@
 //! The targets of an action become *outsiders*. Clients and checks leave them out until they serve a marker that the
 //! epoch's members have written since.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use mettle_checker::history::Blob;
 use mettle_observe::model::Impairment;
 use mettle_scenarios::time::MILLISECOND;
+use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::trace::Kind;
 
@@ -58,7 +58,7 @@ pub(super) fn separate(run: &RunContext, group: &[Member], may_compete: bool) {
 }
 
 /// Returns whether the epoch's members that satisfy a condition are a quorum, whether or not a change has committed.
-fn is_quorum(run: &RunContext, counts: impl Fn(Member) -> bool) -> bool {
+pub(super) fn is_quorum(run: &RunContext, counts: impl Fn(Member) -> bool) -> bool {
     let model = run.model();
     [model.voters(), model.listed_voters()].iter().all(|voters| {
         2 * voters.iter().filter(|it| !model.is_outside(**it) && counts(**it)).count()
@@ -89,50 +89,34 @@ pub(super) fn classify(run: &RunContext, markers: &Markers, ack: &Ack, listed: &
     }
 }
 
-/// Separates the members that have restarted since the last call, if they may follow an outsider from now on.
-pub(super) fn separate_restarted(run: &RunContext, boots: &mut BTreeMap<Member, u64>) {
-    let model = run.model();
-    for member in Member::all(run.spec.members) {
-        let boot = run.cluster.boot_number(member);
-        let has_restarted = boots.insert(member, boot).is_some_and(|earlier| earlier != boot);
-        if has_restarted
-            && exist(run)
-            && !model.is_outside(member)
-            && (!run.budget.is_whole(member) || epochs::is_contested(run))
-        {
-            separate(run, &[member], true);
-        }
+/// Waits for `delay_ns`, and ends the epoch unless a quorum of its members has served meanwhile. An old copy has
+/// forgotten votes and entries, so it could elect a member that has not.
+pub(super) async fn confirm_quorum(run: &RunContext, delay_ns: u64) {
+    let (model, markers, since_ns) = (run.model(), Markers::of(run), run.now_ns());
+    let inside = || model.members().into_iter().filter(|it| !model.is_outside(*it));
+    for member in inside().filter(|_| model.epoch().is_some()) {
+        let (run, markers, client) =
+            (run.clone(), markers.clone(), run.client_beside(ClientNumber::OPERATOR));
+        tokio::spawn(async move { markers.write(&run, &client, member).await });
+    }
+    run.sleep_until(since_ns + delay_ns).await;
+    let has_served = |it: Member| markers.served_since(it, since_ns).is_some();
+    while model.epoch().is_some()
+        && !inside().all(has_served)
+        && run.now_ns() < since_ns + CONFIRM_NS
+    {
+        run.sleep(Duration::from_millis(10)).await;
+    }
+    if !is_quorum(run, has_served) {
+        epochs::end(run);
+    } else if markers.has_doubts() {
+        // These may still have the copy's smaller member list.
+        let silent: Vec<_> = inside().filter(|it| !has_served(*it)).collect();
+        separate(run, &silent, true);
     }
 }
 
 impl Maintainer {
-    /// Waits for `delay_ns`, and ends the epoch unless a quorum of its members has served meanwhile. An old copy has
-    /// forgotten votes and entries, so it could elect a member that has not.
-    pub(super) async fn confirm_quorum(&self, delay_ns: u64) {
-        let (run, model, since_ns) = (&self.run, self.model(), self.now_ns());
-        let inside = || model.members().into_iter().filter(|it| !model.is_outside(*it));
-        for member in inside().filter(|_| model.epoch().is_some()) {
-            let (run, markers, client) =
-                (run.clone(), self.markers.clone(), self.operator.client.beside());
-            tokio::spawn(async move { markers.write(&run, &client, member).await });
-        }
-        run.sleep_until(since_ns + delay_ns).await;
-        let has_served = |it: Member| self.markers.served_since(it, since_ns).is_some();
-        while model.epoch().is_some()
-            && !inside().all(has_served)
-            && self.now_ns() < since_ns + CONFIRM_NS
-        {
-            run.sleep(Duration::from_millis(10)).await;
-        }
-        if !is_quorum(run, has_served) {
-            epochs::end(run);
-        } else if self.markers.has_doubts() {
-            // These may still have the copy's smaller member list.
-            let silent: Vec<_> = inside().filter(|it| !has_served(*it)).collect();
-            separate(run, &silent, true);
-        }
-    }
-
     /// Makes `cluster` the operator's member list. While the epoch's members serve on, that waits until the operator
     /// adds a member.
     pub(super) fn move_to(&self, cluster: &[(Member, String)], has_quorum: bool) {

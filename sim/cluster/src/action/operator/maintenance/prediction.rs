@@ -24,8 +24,8 @@ impl Maintainer {
                 let machine = self.model().machine(it);
                 let is_voter =
                     !machine.listed?.is_learner || are_promoted && machine.role != Role::Replica;
-                let directory = match self.amnesia(it) {
-                    _ if !self.run.budget.is_whole(it) || self.is_rejoining(it) => {
+                let directory = match self.data.amnesia(it) {
+                    _ if !self.run.budget.is_whole(it) || self.data.is_rejoining(it) => {
                         Directory::WalLost
                     }
                     Some(amnesia) => amnesia.directory,

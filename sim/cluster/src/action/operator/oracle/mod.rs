@@ -172,6 +172,7 @@ impl Situation {
             return match node.directory {
                 D::WalLost => Some(Row::ForcedWithoutWal),
                 D::Intact => self.predict_force(member, history),
+                D::Removed => self.has_leader(history)?.then_some(Row::ForcedBesideQuorum),
                 _ => None,
             };
         }

@@ -94,7 +94,7 @@ impl Tenant {
         let reason = format!("a valid token was rejected: that of {}", actor.describe("a login"));
         let holds = may_be_gone
             || error.ends_with("is old")
-            || actor.excuses_clock(checks::AUTH_TOKEN_KEPT);
+            || actor.excuses_clock(token.login.start, checks::AUTH_TOKEN_KEPT);
         self.verify(checks::AUTH_TOKEN_KEPT, holds, reason);
     }
 }
