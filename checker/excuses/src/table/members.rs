@@ -36,8 +36,11 @@ excuses! {
     REJOINED_MEMBER: "rejoined_member", Own, During, ["arbiter.retains_log"],
     test "sim/observe/src/check/arbiter_duties.rs" an_arbiter_keeps_what_a_voter_lacks;
 
-    /// A fault within the last 20 election timeouts. A peer notices a dead connection or an old message late.
-    PEER_ALARM: "peer_alarm", Any, During, ["peer stream silent", "message of an earlier incarnation refused"],
+    /// A fault within the last 20 election timeouts. A peer notices a dead connection late, or reads what a process sent
+    /// before its restart.
+    PEER_ALARM: "peer_alarm", Any, During, [
+        "peer stream silent", "message of an earlier incarnation refused", "peer with another disk refused",
+    ],
     test "sim/observe/src/check/false_alarms.rs" an_alarm_needs_a_fault_of_its_kind;
 
     /// A link has flipped bits. A message or a stalled connection may show that much later.

@@ -75,7 +75,8 @@ fn replaced(run: &RunContext, id: FaultId, fault: &ImageFault, member: Member) {
     match fault {
         ImageFault::Wipe => {
             // Many deployments pass `--initial-cluster-state existing` on every start.
-            if run.environment.streams.open("wiped", id.0.into(), 0).below(2) == 0 {
+            let is_listed = run.model().machine(member).listed.is_some();
+            if is_listed && run.environment.streams.open("wiped", id.0.into(), 0).below(2) == 0 {
                 run.cluster.joins(member);
             }
         }

@@ -85,11 +85,11 @@ mod tests {
             used.map(|it| it.name)
         };
         assert_eq!([81, 80].map(|end_ns| outcome(Targeted, end_ns, 0)), [Some("peer_alarm"), None]);
-        assert_eq!([1, 3].map(|alarm| outcome(Targeted, 90, alarm)), [None, None]);
+        assert_eq!([1, 4].map(|alarm| outcome(Targeted, 90, alarm)), [None, None]);
         assert_eq!(
-            [1, 3].map(|alarm| outcome(CorruptLink, 1, alarm)),
+            [1, 4].map(|alarm| outcome(CorruptLink, 1, alarm)),
             [Some("corrupt_link"), None]
         );
-        assert_eq!([1, 3].map(|alarm| outcome(Damaged, 1, alarm)), [None, Some("changed_disk")]);
+        assert_eq!([1, 4].map(|alarm| outcome(Damaged, 1, alarm)), [None, Some("changed_disk")]);
     }
 }

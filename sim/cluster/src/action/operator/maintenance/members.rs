@@ -160,7 +160,7 @@ impl Maintainer {
     }
 }
 
-/// Returns the result of a linearizable `MemberList` on `at`, or `None` if the call fails.
+/// Returns the result of a linearizable `MemberList` on `at`, or `None` if the call fails or `at` has joined the neighbour.
 pub(super) async fn list_at(
     run: &RunContext,
     client: &Client,
@@ -169,11 +169,11 @@ pub(super) async fn list_at(
     let inspector = inspector_for(run, at);
     let client = inspector.as_ref().unwrap_or(client);
     let members = client.member_list(at, true, SECOND).await.ok()?.members;
-    let listed = members.into_iter().filter_map(|mut member| {
+    let listed = members.into_iter().map(|mut member| {
         let machine = Member::all(run.spec.members).find(|it| is_on(&member, *it))?;
         Some((machine, Listed { url: member.peer_urls.pop()?, is_learner: member.is_learner }))
     });
-    Some(listed.collect())
+    listed.collect()
 }
 
 pub(super) fn set_list(run: &RunContext, listed: &BTreeMap<Member, Listed>) {
