@@ -86,10 +86,12 @@ impl History {
                 self.committed.entry(index).or_insert(commit).reports += 1;
             }
             Fact::Applied { index, revision } => {
-                // A forced member appends and commits the removal of its peers before Raft starts.
-                if let Some(inherited) = self.inherited_index.filter(|_| self.committed.is_empty())
+                // A forced member appends and commits the removal of its peers before Raft starts. If its disk
+                // lies about syncs, those entries are only in the page cache.
+                if let Some(inherited) = self.inherited_index.filter(|it| index > *it)
+                    && self.committed.is_empty()
                 {
-                    let last = durable.log_of(media, member).map_or(0, |log| log.last);
+                    let last = durable.readable(media, member).map_or(0, |it| it.log.last);
                     self.inherited_index = Some(inherited.max(last));
                 }
                 self.applied_by.insert(member, (index, revision));
