@@ -217,7 +217,6 @@ impl RunContext {
     }
 
     /// Returns whether faults have left no quorum of undamaged disks, as only an unrestricted plan allows.
-    #[cfg(madsim)]
     pub(crate) fn lacks_intact_quorum(&self) -> bool {
         excuse::lacks_intact_quorum(self.model(), &self.budget)
     }
