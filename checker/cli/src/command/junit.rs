@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use mettle_checker::Verdict;
 use mettle_checker::build::Build;
-use mettle_checker::verdict::LINEARIZABILITY;
+use mettle_checker::{LINEARIZABILITY, Verdict};
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
 use super::checked::Checked;
@@ -39,7 +38,7 @@ impl Junit {
             Err(error) => {
                 self.cases.push(case("input", Status::Error(problem("input", &error.to_string()))));
             }
-            Ok((_, mettle_checker::Examination { report, skipped })) => {
+            Ok((_, mettle_checker::Examination { report, skipped, .. })) => {
                 let lines: Vec<_> =
                     skipped.lines().map(|it| format!("not checked: {it}")).collect();
                 self.skipped
