@@ -139,7 +139,15 @@ impl Startup {
             (None, Some(from)) => {
                 self.emit([Effect::Wait(Wait::State), Effect::Fetch(from, BootId::default())]);
             }
-            (None, None) => self.wait(Wait::State),
+            (None, None) => {
+                // No state of another history continues this WAL, however long the member waits.
+                let own = &self.contents.data.history;
+                let is_forked = |it: &Reply| it.history().is_some_and(|it| own.is_forked_from(it));
+                let forked = self.listed_responses().filter(|(_, it)| is_forked(it));
+                let peers: Vec<_> = forked.map(|(id, _)| id).collect();
+                let has_no_source = !peers.is_empty() && peers.len() + 1 >= self.members.len();
+                self.wait(if has_no_source { Wait::Forked { peers } } else { Wait::State });
+            }
         }
     }
 
