@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use mettle_observe::model::Role;
+use mettle_observe::wal::WalSource as _;
 use mettle_world::disk::{FileClass, Image, Volume};
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
@@ -136,8 +137,9 @@ impl Drill {
         self.write().await?;
         let (fault, disks) = (self.operator.fault, self.disks().clone());
         let marker = newest.marker().unwrap_or_default();
+        let valid = self.valid_bytes(member);
         if self.one_in(3)
-            || !disks.with(member, |it, now_ns| corrupt_before(it, now_ns, fault, marker))
+            || !disks.with(member, |it, now_ns| corrupt_before(it, now_ns, fault, marker, valid))
         {
             self.step(format!("delete the WAL of {member}"));
             disks.lose(fault, member, FileClass::Wal);
@@ -150,6 +152,15 @@ impl Drill {
         self.node(member).directory = WalLost;
         self.start_rest().await?;
         self.check_kept(member, &newest)
+    }
+
+    /// Returns how much of a member's last WAL segment is in use. The rest of a recycled one has stale writes.
+    fn valid_bytes(&self, member: Member) -> usize {
+        let Some(mut scan) = self.run.target.log_reader().map(|reader| reader()) else { return 0 };
+        self.disks().log(member, &mut |segments| {
+            segments.iter().for_each(|(number, _, bytes)| scan.read(*number, bytes));
+        });
+        scan.recycled_end().unwrap_or(usize::MAX)
     }
 
     /// Starts a member on the directory of another, or as an arbiter. That must leave the directory usable.
@@ -175,11 +186,20 @@ impl Drill {
     }
 }
 
-/// Flips a bit in the WAL's write of `value`, but not in the value. Returns `false` if the WAL no longer has it.
-fn corrupt_before(volume: &mut Volume, now_ns: u64, fault: FaultId, value: &[u8]) -> bool {
+/// Flips a bit in the WAL's write of `value`, but not in the value. Returns `false` unless it is in the first `valid`
+/// bytes of the last segment.
+fn corrupt_before(
+    volume: &mut Volume,
+    now_ns: u64,
+    fault: FaultId,
+    value: &[u8],
+    valid: usize,
+) -> bool {
     let mut files = volume.durable_files(now_ns, "wal").into_iter();
     let found = files.rfind(|(name, ..)| name.strip_suffix(".wal").is_some()).and_then(
-        |(_, file, bytes)| Some((file, bytes.windows(value.len()).position(|it| it == value)?)),
+        |(_, file, bytes)| {
+            Some((file, bytes.windows(value.len()).take(valid).position(|it| it == value)?))
+        },
     );
     found.inspect(|(file, at)| volume.rot_at(now_ns, fault, *file, *at as u64 - 1)).is_some()
 }
