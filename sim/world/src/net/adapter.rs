@@ -15,6 +15,9 @@ use super::{Answer, EndId, NetHandle, Read, Syn, Write};
 use crate::clock::{Alarm, until};
 use crate::host::{Host, Process};
 
+/// A timer that is polled this much after it was due was not waited for (ns).
+const LATE_POLL_NS: u64 = 10_000_000;
+
 /// The sockets of one incarnation of one host's process.
 #[derive(Clone)]
 pub struct SimNet {
@@ -70,13 +73,17 @@ impl SimNet {
     async fn attempt(&self, to: Host, port: u16) -> io::Result<Option<SimStream>> {
         let syn = self.handle.with(|network, now_ns| network.dial(now_ns, self.process, to))?;
         let Syn::Travels(there_ns) = syn else { return Ok(None) };
+        let arrives_ns = self.now_ns() + there_ns;
         self.wait(there_ns).await;
         let answer =
             self.handle.with(|network, now_ns| network.answer(now_ns, self.process, to, port))?;
         match answer {
             Answer::Accepted(end, back_ns) => {
                 let stream = self.stream(end);
-                self.wait(back_ns).await;
+                // A kernel completes the handshake even while the caller is not polled.
+                if self.now_ns() <= arrives_ns + back_ns + LATE_POLL_NS {
+                    self.wait(back_ns).await;
+                }
                 Ok(Some(stream))
             }
             Answer::Refused(back_ns) => {
