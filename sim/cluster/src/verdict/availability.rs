@@ -64,6 +64,7 @@ pub(super) fn service_of(
     let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
     exemptions.extend(ends);
     exemptions.extend(noticed_late(&exemptions, &history.records, model, &settings));
+    exemptions.extend(noticed_slowly(&exemptions, &history.records, &settings));
     let mut exemptions = counted(model, &table::HINDERED_MEMBER, exemptions);
     let latency = spec.network.longest_latency();
     let slow =
@@ -194,6 +195,38 @@ fn of_operator(model: &Model) -> Vec<Exemption> {
     kinds.into_iter().flat_map(of_kind).collect()
 }
 
+/// Exempts the streams that are found broken just after the clients' clocks were wrong, if there was another fault
+/// meanwhile. A slow clock delays the keepalive that detects a silent connection.
+fn noticed_slowly(
+    exemptions: &[Exemption],
+    records: &[Record],
+    settings: &ServiceSettings,
+) -> Vec<Exemption> {
+    let is_of_clock = |it: &&Exemption| it.cause.what.starts_with("clock_of_client ");
+    let mut late = Vec::new();
+    for Exemption { interval: slow, .. } in exemptions.iter().filter(is_of_clock) {
+        let noticed = slow.end..slow.end.saturating_add(settings.silence_ns);
+        let Some(cause) = exemptions.iter().filter(|it| !is_of_clock(it)).find(|it| {
+            it.interval.start < slow.end
+                && slow.start < it.interval.end.saturating_add(settings.silence_ns)
+        }) else {
+            continue;
+        };
+        let ends =
+            records.iter().filter(|it| noticed.contains(&it.call_ns) && is_broken_stream(it));
+        late.extend(ends.map(|it| Exemption {
+            scope: Scope::Streams(vec![it.member]),
+            interval: it.call_ns..it.call_ns,
+            ..cause.clone()
+        }));
+    }
+    late
+}
+
+fn is_broken_stream(record: &Record) -> bool {
+    matches!((&record.request, &record.response), (Request::WatchEnd(_), Some(Response::Error(_))))
+}
+
 /// Exempts a stream that is found broken when its client resumes reading, if there was a fault meanwhile.
 fn noticed_late(
     exemptions: &[Exemption],
@@ -205,9 +238,7 @@ fn noticed_late(
     let late = |(member, unread): (Member, Range<u64>)| {
         let noticed = unread.end..unread.end + settings.latency_ns;
         records.iter().find(|it| {
-            matches!((&it.request, &it.response), (Request::WatchEnd(_), Some(Response::Error(_))))
-                && noticed.contains(&it.call_ns)
-                && it.member == u64::from(member)
+            is_broken_stream(it) && noticed.contains(&it.call_ns) && it.member == u64::from(member)
         })?;
         let cause = exemptions.iter().find(|Exemption { interval, .. }| {
             interval.start < unread.end && unread.start < interval.end.saturating_add(margin_ns)
