@@ -5,6 +5,7 @@
 use std::fmt::Write as _;
 
 use expect_test::expect;
+use mettle_scenarios::fault::Fault;
 use mettle_scenarios::parse;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_server::probe::NAMES;
@@ -166,13 +167,16 @@ fn a_line_says_what_a_swarm_drew() {
     }
 }
 
-/// Detecting a disk rollback needs healthy peers, so alongside other faults it would almost always be skipped.
+/// Detecting a disk rollback needs healthy peers, so alongside other faults it would almost always be skipped. Only the
+/// checks of a run with maintenance allow for an unnoticed one.
 #[test]
-fn a_rollback_is_the_only_fault_of_its_run() {
+fn a_rollback_is_the_only_fault_of_a_run_without_maintenance() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/swarm/damage.toml");
     let swarm = mettle_scenarios::load(path.as_ref(), NAMES).unwrap();
     let sets_back = |fault: &PlannedFault| fault.fault.word() == "rollback";
     let plans = (1..200).map(|seed| plan(&swarm, seed, &[]).faults);
+    let is_maintenance = |it: &PlannedFault| matches!(it.fault, Fault::Maintenance(_));
+    let plans = plans.filter(|faults| !faults.iter().any(is_maintenance));
     let runs: Vec<_> = plans.filter(|faults| faults.iter().any(sets_back)).collect();
     assert!((5..50).contains(&runs.len()), "{} of 199", runs.len());
     // A drill follows the run.
