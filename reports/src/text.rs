@@ -346,7 +346,7 @@ impl Page<'_> {
 
     /// Writes how often each excuse was used.
     fn excused(&mut self, verdict: &Verdict) {
-        if let Some(excuses) = mettle_excuses::listed(verdict.excuses()) {
+        if let Some(excuses) = verdict.excused() {
             self.row("excused", &excuses);
         }
     }

@@ -102,8 +102,8 @@ pub struct Verdict {
     #[serde(default)]
     pub examined: BTreeMap<String, u64>,
     /// Coverage counters: kinds of operations, rejections, rare watch responses, and the effects of faults on the
-    /// network and the disks. `excuse NAME` counts the uses of an excuse, and `planted BUG` is 1 if the code of a
-    /// planted bug was reached.
+    /// network and the disks. `excuse NAME` counts the uses of an excuse, and `known NAME` the violations that a known
+    /// failure explains. `planted BUG` is 1 if the code of a planted bug was reached.
     #[serde(default)]
     pub seen: BTreeMap<String, u64>,
     /// How often a member became leader.
@@ -118,7 +118,8 @@ pub struct Verdict {
     /// The simulator build that performed the run. Absent in reports from older versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<Build>,
-    /// Findings that do not affect the result, because the system under test does not promise what they check.
+    /// Findings that do not affect the result, because they are known failures, or because the system under test does
+    /// not promise what they check.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<Finding>,
     /// The names of the directed tests (short scripts that follow the random workload) that ran.
@@ -215,6 +216,16 @@ impl Verdict {
     /// Returns how often each excuse was used.
     pub(crate) fn excuses(&self) -> BTreeMap<&str, u64> {
         mettle_excuses::counted(&self.seen).collect()
+    }
+
+    /// Lists the known failures and the excuses with their counts, if there were any.
+    pub(crate) fn excused(&self) -> Option<String> {
+        let known =
+            self.seen.iter().filter(|(_, count)| **count > 0).filter_map(|(name, count)| {
+                Some(format!("known failure {} ×{count}", name.strip_prefix("known ")?))
+            });
+        let all: Vec<String> = known.chain(mettle_excuses::listed(self.excuses())).collect();
+        (!all.is_empty()).then(|| all.join(", "))
     }
 
     /// Returns the features that the run used, such as `auth`.

@@ -40,6 +40,9 @@ pub(crate) struct RunArgs {
     /// Print only a one-line result, and the seed if it was chosen at random; do not shrink
     #[arg(long, conflicts_with = "json")]
     pub(crate) quiet: bool,
+    /// Count the failures that this file lists, instead of failing; `etcd` is the list of etcd's bugs
+    #[arg(long, value_name = "FILE")]
+    pub(crate) known: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) log: LogArgs,
     #[command(flatten)]
@@ -106,6 +109,16 @@ pub(crate) struct SaveArgs {
     pub(crate) plan: PathBuf,
     /// Output file, such as scenarios/regressions/lost-write.json
     pub(crate) file: PathBuf,
+}
+
+/// Arguments of `known`
+#[derive(Args, Debug)]
+pub(crate) struct KnownArgs {
+    /// Report directory of a failed run; a shrunk one gives a better signature
+    pub(crate) report_dir: PathBuf,
+    /// Take the violation of this check, such as linearizability [default: the first violation]
+    #[arg(long = "check", value_name = "NAME", value_parser = check)]
+    pub(crate) checker: Option<String>,
 }
 
 /// Arguments of `list`

@@ -12,8 +12,8 @@ use mettle_reports::program;
 use mettle_scenarios::invocation;
 
 use crate::args::{
-    CrashesArgs, FaultsArgs, ListArgs, MergeArgs, NewArgs, PlanArgs, PlantedArgs, RealArgs,
-    ReplayArgs, RunArgs, SameArgs, SaveArgs, SearchArgs, ShrinkArgs, SweepArgs, WhyArgs,
+    CrashesArgs, FaultsArgs, KnownArgs, ListArgs, MergeArgs, NewArgs, PlanArgs, PlantedArgs,
+    RealArgs, ReplayArgs, RunArgs, SameArgs, SaveArgs, SearchArgs, ShrinkArgs, SweepArgs, WhyArgs,
 };
 use crate::console::{Console, warn};
 use crate::custom::Custom;
@@ -63,6 +63,8 @@ enum Command {
     Why(WhyArgs),
     /// Save a report's plan for version control, with only the settings that differ from the defaults
     Save(SaveArgs),
+    /// Print a draft of the entry that makes a report's failure a known one, for --known
+    Known(KnownArgs),
     /// Check that each planted bug is caught, and that the same seeds pass without it
     Planted(PlantedArgs),
     /// Find which single kind of fault is enough to catch a planted bug
@@ -86,9 +88,11 @@ impl Command {
     /// Returns the program that makes the command's runs.
     fn program(&self) -> Result<Program, HarnessError> {
         match self {
-            Command::Run(RunArgs { executables, .. })
-            | Command::Sweep(SweepArgs { executables, .. })
-            | Command::Crashes(CrashesArgs { executables, .. })
+            Command::Run(RunArgs { executables, known, .. })
+            | Command::Sweep(SweepArgs { executables, known, .. }) => {
+                command::with_known(known.as_deref(), Program::testing(executables)?)
+            }
+            Command::Crashes(CrashesArgs { executables, .. })
             | Command::Same(SameArgs { executables, .. })
             | Command::Replay(ReplayArgs { executables, .. })
             | Command::Shrink(ShrinkArgs { executables, .. })
@@ -155,6 +159,7 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
         // These commands work in either build.
         Command::Real(_)
         | Command::Save(_)
+        | Command::Known(_)
         | Command::List(_)
         | Command::New(_)
         | Command::Plan(_)
@@ -188,6 +193,7 @@ fn dispatch(command: Command, program: Program) -> Result<u8, HarnessError> {
         Command::Shrink(args) => command::shrink(&args, program),
         Command::Why(args) => command::why(&args, program),
         Command::Save(args) => command::save(&args, Console::new(false)),
+        Command::Known(args) => command::draft(&args, Console::new(false)),
         Command::Planted(args) => command::planted(&args),
         Command::Ablate(args) => command::ablate(&args),
         Command::List(args) => command::list(&args, Console::new(false)),
@@ -299,6 +305,7 @@ mod tests {
             "docs/testing.md",
             "docs/scenarios.md",
             "docs/nightly.md",
+            "docs/known-failures.md",
         ]
         .map(|guide| std::fs::read_to_string(root.join(guide)).unwrap());
         let lines = guides.iter().flat_map(|guide| guide.lines());

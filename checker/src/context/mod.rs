@@ -6,6 +6,7 @@
 mod epoch;
 #[cfg(test)]
 mod tests;
+mod wire_forms;
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -22,6 +23,7 @@ use crate::rejection::refusals;
 use crate::skipped::Skip;
 use crate::{Check, ClusterSettings, Examination, Options, Releases, Report, Skipped, Verdict};
 pub use epoch::{Epoch, Outsider};
+pub use wire_forms::WireForms;
 
 const NEW_ID: &str = "new member id at an address";
 
@@ -66,6 +68,9 @@ pub struct Context {
     /// The releases of etcd that the members ran.
     #[serde(skip_serializing_if = "Releases::is_empty")]
     pub releases: Releases,
+    /// The RPC and the transport of each request that was not a plain gRPC call.
+    #[serde(skip_serializing_if = "WireForms::is_empty")]
+    pub sent: WireForms,
 }
 
 impl Context {
@@ -127,6 +132,7 @@ impl Context {
             times = access::check(access, &mut own).into_iter().chain(times).collect();
             own.checks.into_iter().for_each(|it| add(&mut report, it));
         }
+        self.sent.explain(&mut report, &history.records);
         (Examination::new(report, skipped), times)
     }
 

@@ -4,21 +4,25 @@ use std::fmt::Write as _;
 
 use super::{short, span};
 use crate::history::{
-    Compare, CompareResult, Event, EventType, KeyValue, LeaseGrantRequest, Operand, PutRequest,
-    RangeRequest, Request, RequestOp, TxnRequest, WatchCreateRequest,
+    Compare, CompareResult, DeleteRangeRequest, Event, EventType, KeyValue, LeaseGrantRequest,
+    Operand, PutRequest, RangeRequest, Request, RequestOp, SortOrder, SortTarget, TxnRequest,
+    WatchCreateRequest, WatchFilter,
 };
 
 /// Formats a request: `put /a=v7`.
 pub fn request(request: &Request) -> String {
     match request {
         Request::Range(range) => format_range(range),
-        Request::Put(put) => {
-            let with = if put.prev_kv { " with prev_kv" } else { "" };
-            format!("{}{with}", format_put(put))
-        }
-        Request::DeleteRange(delete) => format!("delete {}", span(&delete.key, &delete.range_end)),
+        Request::Put(put) => format_put(put),
+        Request::DeleteRange(delete) => format_delete(delete),
         Request::Txn(txn) => format_txn(txn),
-        Request::Compact(compact) => format!("compact at revision {}", compact.revision),
+        Request::Compact(compact) => {
+            format!(
+                "compact at revision {}{}",
+                compact.revision,
+                with([(compact.physical, "physical")])
+            )
+        }
         Request::WatchCreate(watch) => format_watch(watch),
         Request::WatchCancel(cancel) => {
             format!("cancel watch {} on stream {}", cancel.watch_id, cancel.stream)
@@ -33,9 +37,23 @@ pub fn request(request: &Request) -> String {
         Request::LeaseGrant(grant) => format!("grant of lease {} for {} s", grant.id, grant.ttl),
         Request::LeaseRevoke(lease) => format!("revocation of lease {}", lease.id),
         Request::LeaseKeepAlive(lease) => format!("renewal of lease {}", lease.id),
-        Request::LeaseTimeToLive(lease) => format!("TTL query for lease {}", lease.id),
+        Request::LeaseTimeToLive(lease) => {
+            format!("TTL query for lease {}{}", lease.id, with([(lease.keys, "keys")]))
+        }
         Request::LeaseLeases(_) => "list of leases".to_owned(),
     }
+}
+
+/// Formats the options that are set: ` with prev_kv and fragment`.
+fn with<const N: usize>(options: [(bool, &str); N]) -> String {
+    let set: Vec<&str> =
+        options.into_iter().filter_map(|(is_set, it)| is_set.then_some(it)).collect();
+    if set.is_empty() { String::new() } else { format!(" with {}", set.join(" and ")) }
+}
+
+fn format_delete(delete: &DeleteRangeRequest) -> String {
+    let keys = span(&delete.key, &delete.range_end);
+    format!("delete {keys}{}", with([(delete.prev_kv, "prev_kv")]))
 }
 
 fn format_put(put: &PutRequest) -> String {
@@ -49,7 +67,7 @@ fn format_put(put: &PutRequest) -> String {
         (0, false) => String::new(),
         (lease, false) => format!(" with lease {lease}"),
     };
-    format!("put {}{value}{lease}", short(&put.key))
+    format!("put {}{value}{lease}{}", short(&put.key), with([(put.prev_kv, "prev_kv")]))
 }
 
 fn format_range(range: &RangeRequest) -> String {
@@ -67,6 +85,23 @@ fn format_range(range: &RangeRequest) -> String {
     if range.keys_only {
         text += ", keys only";
     }
+    if range.sort_target != SortTarget::Key {
+        let _ = write!(text, ", sort_target {}", format!("{:?}", range.sort_target).to_uppercase());
+    }
+    text += match range.sort_order {
+        SortOrder::None => "",
+        SortOrder::Ascend => ", ascending",
+        SortOrder::Descend => ", descending",
+    };
+    let bounds = [
+        ("min_mod_revision", range.min_mod_revision),
+        ("max_mod_revision", range.max_mod_revision),
+        ("min_create_revision", range.min_create_revision),
+        ("max_create_revision", range.max_create_revision),
+    ];
+    for (name, bound) in bounds.into_iter().filter(|(_, bound)| *bound != 0) {
+        let _ = write!(text, ", {name} {bound}");
+    }
     text
 }
 
@@ -76,7 +111,13 @@ fn format_watch(watch: &WatchCreateRequest) -> String {
     if watch.start_revision > 0 {
         let _ = write!(text, " from revision {}", watch.start_revision);
     }
-    text
+    text + &with([
+        (watch.prev_kv, "prev_kv"),
+        (watch.progress_notify, "progress_notify"),
+        (watch.fragment, "fragment"),
+        (watch.filters.contains(&WatchFilter::NoPut), "NOPUT"),
+        (watch.filters.contains(&WatchFilter::NoDelete), "NODELETE"),
+    ])
 }
 
 fn format_txn(txn: &TxnRequest) -> String {
@@ -102,9 +143,7 @@ fn operation(op: &RequestOp) -> String {
     match op {
         RequestOp::Range(range) => format_range(range),
         RequestOp::Put(put) => format_put(put),
-        RequestOp::DeleteRange(delete) => {
-            format!("delete {}", span(&delete.key, &delete.range_end))
-        }
+        RequestOp::DeleteRange(delete) => format_delete(delete),
         RequestOp::Txn(txn) => format!("({})", format_txn(txn)),
     }
 }
@@ -140,4 +179,20 @@ pub(crate) fn event(event: &Event) -> String {
 /// Formats a key-value pair with its mod revision: `/a=v7 @41`.
 pub(crate) fn key_value(kv: &KeyValue) -> String {
     format!("{}={} @{}", short(&kv.key), short(&kv.value), kv.mod_revision)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_shows_every_option() {
+        let options = serde_json::json!({
+            "key": "a", "range_end": "c", "limit": 2, "sort_target": "MOD", "sort_order": "DESCEND", "max_mod_revision": 7,
+        });
+        assert_eq!(
+            request(&Request::Range(serde_json::from_value(options).unwrap())),
+            "get a … c, limit 2, sort_target MOD, descending, max_mod_revision 7"
+        );
+    }
 }

@@ -1,23 +1,19 @@
 //! Canaries: planted bugs that a nightly run must catch, to show that the checks still detect bugs.
 
-use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
 
 use mettle_scenarios::planted::Bug;
-use mettle_sweep::Limits;
 use serde::Deserialize;
 
 use super::record::Canary;
-use super::{steps, terminal};
-
-/// The minimum number of canaries in a nightly run.
-const MIN_CANARIES: usize = 10;
+use super::sample::{Sampler, shuffle};
+use super::steps;
 
 /// The run starts with this many bugs that have a dedicated scenario. Each takes a second or two.
 const DEDICATED_FIRST: usize = 8;
 
-/// Canaries beyond the minimum run only until this fraction of the time limit has elapsed.
-const TIME_FRACTION: f64 = 0.25;
+/// The canaries' fraction of the time limit.
+const SHARE: f64 = 0.1;
 
 /// Bugs that have no dedicated scenario, but that the swarm catches within a few seeds.
 const QUICK: [&str; 11] =
@@ -41,16 +37,10 @@ struct Row {
 }
 
 /// Runs the canaries one at a time.
-pub(super) fn run(root: &Path, seed: &str, limits: &Limits) -> Vec<Canary> {
-    let mut canaries = Vec::new();
-    for bug in candidates(seed) {
-        if canaries.len() >= MIN_CANARIES && limits.is_past(TIME_FRACTION) {
-            break;
-        }
-        terminal::progress(&format!("planted bugs: {} done, now {bug}", canaries.len()));
-        canaries.push(run_canary(root, bug));
-    }
-    canaries
+pub(super) fn run(root: &Path, sampler: &mut Sampler<'_>) -> Vec<Canary> {
+    sampler.in_order("canaries", &candidates(&sampler.seed), 1, SHARE, |bugs| {
+        run_canary(root, bugs[0])
+    })
 }
 
 /// Returns the candidate bugs in running order, shuffled by `seed`.
@@ -58,13 +48,8 @@ fn candidates(seed: &str) -> Vec<Bug> {
     let is_candidate = |bug: &Bug| bug.has_own_scenario() || QUICK.contains(&bug.name());
     let (mut own, mut quick): (Vec<Bug>, Vec<Bug>) =
         Bug::all().filter(is_candidate).partition(|bug| bug.has_own_scenario());
-    let shuffle_key = |bug: &Bug| {
-        let mut hasher = DefaultHasher::new();
-        (seed, bug.name()).hash(&mut hasher);
-        hasher.finish()
-    };
-    own.sort_by_key(shuffle_key);
-    quick.sort_by_key(shuffle_key);
+    shuffle(&mut own, seed, |bug| bug.name());
+    shuffle(&mut quick, seed, |bug| bug.name());
     let rest = own.split_off(DEDICATED_FIRST.min(own.len()));
     own.into_iter().chain(quick).chain(rest).collect()
 }
@@ -97,6 +82,8 @@ fn run_canary(root: &Path, bug: Bug) -> Canary {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const MIN_CANARIES: usize = 10;
 
     #[test]
     fn quick_bugs_are_in_the_table_and_have_no_scenario() {

@@ -3,11 +3,12 @@
 use std::path::Path;
 
 use super::record::NightlyRun;
-use super::{junit, page};
+use super::{junit, page, sightings};
 
 /// Updates the verdict from the results so far, and writes the three files.
 pub(super) fn write(directory: &Path, nightly: &mut NightlyRun) -> Result<(), String> {
     nightly.compute_verdict().clone_into(&mut nightly.verdict);
+    sightings::update(nightly, &page::load_recent(directory));
     replace(directory, &format!("{}.json", nightly.date), &nightly.json())?;
     replace(directory, "junit.xml", &junit::text(nightly))?;
     replace(directory, "index.html", &page::text(nightly, &page::load_recent(directory)))

@@ -80,7 +80,8 @@ fn merge(shards: Vec<NightlyRun>) -> Result<NightlyRun, String> {
     let missing_shards =
         first.siblings().map(|it| it.number).filter(|it| !by_number.contains_key(it)).collect();
     let all = by_number.into_values().reduce(add).expect("there is a shard");
-    let all = NightlyRun { shard: None, missing_shards, ..all };
+    // The output directory knows the earlier nights, and a shard's does not.
+    let all = NightlyRun { shard: None, missing_shards, sightings: BTreeMap::new(), ..all };
     Ok(NightlyRun { is_unfinished: all.is_unfinished || !all.missing_shards.is_empty(), ..all })
 }
 
@@ -93,6 +94,8 @@ fn add(mut all: NightlyRun, shard: NightlyRun) -> NightlyRun {
     all.groups.extend(shard.groups);
     all.groups = groups(&all.groups).into_iter().flat_map(|it| it.messages).collect();
     all.coverage.merge(&shard.coverage);
+    all.known.merge(shard.known);
+    all.sampled.extend(shard.sampled);
     if let Some(score) = shard.mutants {
         all.mutants.get_or_insert_default().add(score);
     }
@@ -127,9 +130,12 @@ fn add_sweeps(a: Sweep, b: Sweep) -> Sweep {
         runs: a.runs + b.runs,
         pass: a.pass + b.pass,
         failed: a.failed + b.failed,
+        errors: a.errors + b.errors,
         undecided: a.undecided + b.undecided,
         repeated: a.repeated + b.repeated,
         ok_operations: a.ok_operations + b.ok_operations,
+        checked_operations: a.checked_operations + b.checked_operations,
+        seconds: a.seconds.max(b.seconds),
         core_seconds: a.core_seconds + b.core_seconds,
         sim_seconds: a.sim_seconds + b.sim_seconds,
         peak_mb: a.peak_mb.max(b.peak_mb),

@@ -1,8 +1,8 @@
 //! `cargo ci nightly`: runs saved plans, real processes and planted bugs, then fresh seeds until the time limit.
 //!
-//! The fixed-length parts run first, so that the sweep can fill the remaining time. A long run also tests the fixed sample
-//! of mutants, which does not affect the verdict. All binaries are built before the clock starts. If there are failures, shrinking them takes
-//! the run past the time limit.
+//! The fixed parts run first, and get at most half of the time; a short run samples them. A long run also tests the fixed
+//! sample of mutants, which does not affect the verdict. All binaries are built before the clock starts. If there are
+//! failures, shrinking them takes the run past the time limit.
 //!
 //! The verdict is red if a check failed, a cluster did not converge, the harness failed, a planted bug was missed, a
 //! saved plan failed, or an error ended the run early. It is also red if the sweep is inconclusive: a simulation's
@@ -17,17 +17,21 @@ pub(crate) mod merge;
 mod page;
 mod plans;
 mod record;
+mod sample;
+mod sightings;
 mod steps;
 mod sweep;
 mod terminal;
+mod trend;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::mutants::{self, MutantsArgs};
 use clap::Args;
 use mettle_sweep::{Date, Limits, Shard};
 use record::NightlyRun;
+use sample::Sampler;
 
 /// The output directory, relative to the workspace root.
 const OUTPUT_DIR: &str = "target/nightly";
@@ -36,7 +40,10 @@ const OUTPUT_DIR: &str = "target/nightly";
 const SLOW_TIER_HOURS: f64 = 2.0;
 
 /// No mutant is started after this fraction of the time limit.
-const MUTANTS_UNTIL: f64 = 0.4;
+const MUTANTS_UNTIL: f64 = 0.45;
+
+/// The sweep gets at least this fraction of the time limit, even if the fixed parts overrun.
+const SWEEP_SHARE: f64 = 0.5;
 
 /// The arguments of `cargo ci nightly`.
 #[derive(Args)]
@@ -50,6 +57,9 @@ pub(crate) struct NightlyArgs {
     /// Run shard I of N [default: from JOB_COMPLETION_INDEX and JOB_COMPLETIONS, if set]
     #[arg(long, value_name = "I/N")]
     shard: Option<Shard>,
+    /// Count the failures that this file lists, instead of turning red
+    #[arg(long, value_name = "FILE")]
+    known: Option<PathBuf>,
 }
 
 fn hours(text: &str) -> Result<f64, String> {
@@ -78,6 +88,7 @@ pub(crate) fn run(root: &Path, args: &NightlyArgs) -> bool {
 
 fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
     let shard = args.shard.map(Ok).or_else(shard_of_job).transpose()?;
+    args.known.iter().try_for_each(|it| sweep::check_known(root, it))?;
     let date = Date::today().to_string();
     let base = args.seed_base.clone().unwrap_or_else(|| date.clone());
     let directory = root.join(OUTPUT_DIR);
@@ -95,6 +106,7 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
         seed_base: base,
         shard: shard.map(|it| it.to_string()),
         hours: args.hours,
+        known_file: args.known.as_ref().map(|it| it.display().to_string()),
         ..NightlyRun::default()
     };
     // Overwrite the previous run's files now, so that they cannot be mistaken for this run's results.
@@ -119,14 +131,17 @@ fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<
     }
     let limits = Limits::start(Duration::from_secs_f64(nightly.hours * 3600.0));
     terminal::say(&nightly.title());
-    nightly.plans = plans::run(root, nightly.shard_of());
-    nightly.processes = steps::processes(root, with_processes);
-    nightly.canaries = canaries::run(root, &format!("{} {number}", nightly.seed_base), &limits);
+    let mut sampler = Sampler::new(format!("{} {number}", nightly.seed_base), &limits);
+    nightly.plans = plans::run(root, nightly.shard_of(), &mut sampler);
+    nightly.processes = steps::processes(root, with_processes, (!is_long).then_some(&mut sampler));
+    nightly.canaries = canaries::run(root, &mut sampler);
+    nightly.sampled = sampler.notes;
     let goes_on = || !limits.is_past(MUTANTS_UNTIL);
     nightly.mutants = built.map(|it| mutants::measure(root, &it, &sample, &goes_on)).transpose()?;
     nightly.seconds = limits.elapsed().as_secs_f64();
     files::write(&root.join(OUTPUT_DIR), nightly)?;
-    let swept = sweep::sweep(root, &sweeper, limits.left().as_secs_f64() / 3600.0, nightly);
+    let hours = (limits.left().as_secs_f64() / 3600.0).max(nightly.hours * SWEEP_SHARE);
+    let swept = sweep::sweep(root, &sweeper, hours, nightly);
     nightly.seconds = limits.elapsed().as_secs_f64();
     swept
 }

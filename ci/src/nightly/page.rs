@@ -1,17 +1,16 @@
-//! Renders a nightly run as a self-contained HTML page: verdict, trend, failures, coverage gaps and canaries.
+//! Renders a nightly run as a self-contained HTML page: what is new, the trend, coverage gaps and canaries.
 
 use std::fmt::Write as _;
 use std::path::Path;
 
-use mettle_checker::display::xml as escaped;
+use mettle_checker::display::{count, xml as escaped};
 use mettle_reports::sweep::page::{self, list};
 use mettle_scenarios::probes;
 
 use super::record::{NightlyRun, Outcome, Part};
+use super::sightings;
+use super::trend::{TREND_LENGTH, trends};
 use crate::mutants::Score;
-
-/// The number of nightly runs in the trend charts.
-const TREND_LENGTH: usize = 30;
 
 /// Loads the records of the most recent nightly runs in the directory, oldest first.
 pub(super) fn load_recent(directory: &Path) -> Vec<NightlyRun> {
@@ -27,9 +26,27 @@ pub(super) fn load_recent(directory: &Path) -> Vec<NightlyRun> {
 /// Renders the page. The slice holds the runs for the trend charts, including this one.
 pub(super) fn text(nightly: &NightlyRun, nightlies: &[NightlyRun]) -> String {
     let NightlyRun { verdict, date, sweep, .. } = nightly;
+    let (new, seen) = sightings::groups(nightly);
+    let subtitle = format!(
+        "{}, and {} seen before. {} runs in {:.0} of {:.0} minutes: {}.",
+        count(new.len(), "new failure"),
+        seen.len(),
+        sweep.runs,
+        sweep.seconds / 60.0,
+        nightly.seconds / 60.0,
+        sweep.rates_text()
+    );
     let sections = [
+        page::group_section("New failures", new.into_iter()),
+        if seen.is_empty() {
+            String::new()
+        } else {
+            page::group_section("Seen before", seen.into_iter())
+        },
+        page::known_section(&nightly.known),
+        sampled(nightly),
         trends(nightlies),
-        page::sections(&nightly.groups, &nightly.coverage),
+        page::coverage_sections(&nightly.coverage),
         unreached(nightly),
         nightly.mutants.as_ref().map(mutants).unwrap_or_default(),
         canaries(nightly),
@@ -41,13 +58,6 @@ pub(super) fn text(nightly: &NightlyRun, nightlies: &[NightlyRun]) -> String {
     let failed = nightly.failed_parts().map(|part| format!("Failed: {}", part.name));
     let problems: Vec<_> =
         nightly.incomplete_reason().into_iter().chain(missed).chain(failed).collect();
-    let subtitle = format!(
-        "{:.0} minutes; {} runs, {} failed, {} undecided",
-        nightly.seconds / 60.0,
-        sweep.runs,
-        sweep.failed,
-        sweep.undecided
-    );
     page::document(
         verdict,
         &format!("Nightly run {date}"),
@@ -75,47 +85,13 @@ fn speed(nightly: &NightlyRun) -> String {
     )
 }
 
-fn trends(nightlies: &[NightlyRun]) -> String {
-    let runs = trend("runs", nightlies, |nightly| nightly.sweep.runs as f64);
-    let failures = trend("failures", nightlies, |nightly| nightly.sweep.failed as f64);
-    let speed =
-        trend("runs per core-hour", nightlies, |nightly| nightly.sweep.runs_per_core_hour());
-    let is_scored =
-        |nightly: &&NightlyRun| nightly.mutants.as_ref().is_some_and(|it| it.tested > 0);
-    let scored: Vec<_> = nightlies.iter().filter(is_scored).cloned().collect();
-    let harmful =
-        |nightly: &NightlyRun| nightly.mutants.as_ref().map_or(0, |it| it.harmful.len()) as f64;
-    let mutants = (!scored.is_empty()).then(|| trend("harmful mutants missed", &scored, harmful));
-    let count = nightlies.len();
-    let nightlies =
-        if count == 1 { "1 nightly run".to_owned() } else { format!("{count} nightly runs") };
-    format!(
-        "<section><h2>Trend <span class=\"quiet\">over {nightlies}; failed ones are red, \
-         unfinished ones amber</span></h2>\
-         <div class=\"trends\">{runs}{failures}{speed}{}</div></section>\n",
-        mutants.unwrap_or_default()
-    )
-}
-
-/// Renders a bar chart with one bar per nightly run, the latest on the right.
-fn trend(name: &str, nightlies: &[NightlyRun], value: impl Fn(&NightlyRun) -> f64) -> String {
-    let most = nightlies.iter().map(&value).fold(1.0, f64::max);
-    let last = nightlies.last().map_or(0.0, &value);
-    let mut bars = String::new();
-    for (place, nightly) in (TREND_LENGTH.saturating_sub(nightlies.len())..).zip(nightlies) {
-        let (x, height) = (place * 8, (value(nightly) / most * 46.0).max(1.0));
-        let (y, verdict) = (48.0 - height, &nightly.verdict);
-        let tooltip = format!("{}: {:.0}", escaped(&nightly.date), value(nightly));
-        let _ = write!(
-            bars,
-            "<rect class=\"{verdict}\" x=\"{x}\" y=\"{y:.1}\" width=\"6\" height=\"{height:.1}\">\
-             <title>{tooltip}</title></rect>"
-        );
+fn sampled(nightly: &NightlyRun) -> String {
+    if nightly.sampled.is_empty() {
+        return String::new();
     }
-    let width = TREND_LENGTH * 8;
     format!(
-        "<div><b>{last:.0}</b> <span class=\"quiet\">{name}</span><svg viewBox=\"0 0 {width} 48\" \
-         preserveAspectRatio=\"none\" role=\"img\" aria-label=\"{name}\">{bars}</svg></div>"
+        "<section><h2>Sampled</h2><p>To leave half of the time for fresh seeds, this run took only {}.</p></section>\n",
+        escaped(&nightly.sampled.join(", "))
     )
 }
 
@@ -169,7 +145,7 @@ fn parts(nightly: &NightlyRun) -> String {
     }
     let (outcome, note) = (nightly.processes.outcome, &nightly.processes.note);
     let processes = match outcome {
-        Outcome::Pass => format!("Real processes pass: {note}"),
+        Outcome::Pass => format!("Real processes pass. {note}"),
         Outcome::Fail => "Real processes fail.".to_owned(),
         Outcome::Skipped => format!("Real processes were skipped: {note}"),
     };
@@ -229,6 +205,7 @@ mod tests {
             "<span class=\"verdict red\">red</span>",
             "over 2 nightly runs",
             "3 × header",
+            "1 new failure, and 0 seen before",
             "revision N &lt; N",
             "cargo sim run x --seed 7",
             "<a href=\"reports/x-7-small/index.html\">0 faults, 0 operations",
@@ -239,7 +216,7 @@ mod tests {
         ] {
             assert!(page.contains(wanted), "{wanted} is not in {page}");
         }
-        assert_eq!(page.matches("<rect").count(), 7);
+        assert_eq!(page.matches("<rect").count(), 13);
         assert!(!page.contains("http"), "the page must not load external resources");
     }
 }

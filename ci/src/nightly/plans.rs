@@ -9,10 +9,17 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::record::{Outcome, Part};
-use super::{OUTPUT_DIR, steps, terminal};
+use super::sample::{Sampler, shuffle};
+use super::{OUTPUT_DIR, steps};
 
 /// The `cargo sim` arguments that run each planted bug's saved plan with the bug enabled and disabled.
 const PLANTED: [&str; 2] = ["planted", "--saved"];
+
+/// The fraction of the time limit for each of the two kinds of plan.
+const SHARE: f64 = 0.1;
+
+/// The number of planted bugs whose plans one command runs.
+const BATCH: usize = 4;
 
 /// The fields of `cargo sim planted --saved --json` that a nightly run uses.
 #[derive(Deserialize)]
@@ -27,14 +34,15 @@ struct Row {
 }
 
 /// Runs a shard's saved plans. Returns one result per regression plan, and one for its planted bugs together.
-pub(super) fn run(root: &Path, shard: Shard) -> Vec<Part> {
-    let mut parts = regressions(root, shard);
-    terminal::progress("saved plans of planted bugs");
-    let bugs: Vec<_> =
-        shard.select(Bug::with_retired().filter(|bug| !bug.saved_plans().is_empty())).collect();
-    if !bugs.is_empty() {
-        let words: Vec<&str> = PLANTED.into_iter().chain(bugs.into_iter().map(Bug::name)).collect();
-        let mut part = planted(steps::sim_output(root, &words));
+pub(super) fn run(root: &Path, shard: Shard, sampler: &mut Sampler<'_>) -> Vec<Part> {
+    let mut parts = regressions(root, shard, sampler);
+    let bugs = shard.select(Bug::with_retired().filter(|bug| !bug.saved_plans().is_empty()));
+    let mut bugs: Vec<&str> = bugs.map(Bug::name).collect();
+    shuffle(&mut bugs, &sampler.seed, |name| name);
+    let batches = sampler.in_order("planted bugs with saved plans", &bugs, BATCH, SHARE, |bugs| {
+        planted(steps::sim_output(root, &[&PLANTED, bugs].concat()))
+    });
+    if let Some(mut part) = batches.into_iter().reduce(Part::and) {
         // The merge keeps one result per name.
         if shard.of > 1 {
             part.name = format!("{}, shard {shard}", part.name);
@@ -45,17 +53,13 @@ pub(super) fn run(root: &Path, shard: Shard) -> Vec<Part> {
 }
 
 /// Runs a shard's plans in `scenarios/regressions`. Each must pass.
-fn regressions(root: &Path, shard: Shard) -> Vec<Part> {
+fn regressions(root: &Path, shard: Shard, sampler: &mut Sampler<'_>) -> Vec<Part> {
     let entries = std::fs::read_dir(root.join("scenarios/regressions")).into_iter().flatten();
     let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
     let names: BTreeSet<_> = names.filter(|name| is_plan(name)).collect();
-    let names: Vec<_> = shard.select(names).collect();
-    let count = names.len();
-    let one = |(done, name): (usize, String)| {
-        terminal::progress(&format!("regression plans: {done} of {count}"));
-        plan(root, &name)
-    };
-    names.into_iter().enumerate().map(one).collect()
+    let mut names: Vec<_> = shard.select(names).collect();
+    shuffle(&mut names, &sampler.seed, |name| name);
+    sampler.in_order("regression plans", &names, 1, SHARE, |names| plan(root, &names[0]))
 }
 
 fn is_plan(name: &str) -> bool {

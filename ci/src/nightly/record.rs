@@ -1,11 +1,12 @@
 //! The results of a nightly run. They are saved as JSON, and later runs read them for the trend charts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use mettle_reports::sweep::{Coverage, Failure};
+use mettle_reports::sweep::{Coverage, Failure, KnownRuns};
 use mettle_sweep::Shard;
 use serde::{Deserialize, Serialize};
 
+use super::sightings::Sighting;
 use crate::mutants::Score;
 
 /// A sweep of at least this many seeds must reach every required situation, exercise every run-time check and call
@@ -36,7 +37,14 @@ pub(super) struct NightlyRun {
     pub(super) sweep: Sweep,
     /// The failures by message, with paths relative to the page.
     pub(super) groups: Vec<Failure>,
+    /// The first night of each signature, including those of earlier nights only.
+    pub(super) sightings: BTreeMap<String, Sighting>,
+    /// The value of `--known`, and the runs that matched its entries.
+    pub(super) known_file: Option<String>,
+    pub(super) known: KnownRuns,
     pub(super) coverage: Coverage,
+    /// The fixed parts of which only a sample ran, such as `12 of 90 regression plans`.
+    pub(super) sampled: Vec<String>,
     pub(super) canaries: Vec<Canary>,
     /// The score of the fixed sample of mutants. A short run has none.
     pub(super) mutants: Option<Score>,
@@ -56,11 +64,17 @@ pub(super) struct Sweep {
     pub(super) pass: u64,
     /// Runs that failed a check, did not converge, or hit a harness error.
     pub(super) failed: u64,
+    /// Those of them that hit a harness error.
+    pub(super) errors: u64,
     /// Runs with the verdict `unknown`.
     pub(super) undecided: u64,
     /// Passing runs that were repeated, with an identical result, to check determinism.
     pub(super) repeated: u64,
     pub(super) ok_operations: u64,
+    /// Those of them that were checked for linearizability.
+    pub(super) checked_operations: u64,
+    /// The elapsed time of the sweep.
+    pub(super) seconds: f64,
     pub(super) core_seconds: f64,
     pub(super) sim_seconds: f64,
     pub(super) peak_mb: f64,
@@ -122,7 +136,43 @@ pub(super) enum Outcome {
     Skipped,
 }
 
+impl Part {
+    /// Combines the results of two batches of one part.
+    pub(super) fn and(self, other: Part) -> Part {
+        let outcome = if other.outcome == Outcome::Fail { other.outcome } else { self.outcome };
+        Part { outcome, note: format!("{}\n{}", self.note, other.note).trim().to_owned(), ..self }
+    }
+}
+
 impl Sweep {
+    /// Returns the runs that did not pass, by who is at fault, each with its rate.
+    pub(super) fn rates(&self) -> [(&'static str, u64, f64); 3] {
+        let kinds = [
+            ("server failures", self.failed - self.errors),
+            ("harness errors", self.errors),
+            ("unknown verdicts", self.undecided),
+        ];
+        kinds.map(|(name, runs)| (name, runs, self.per_thousand(runs)))
+    }
+
+    /// Formats [`Sweep::rates`].
+    pub(super) fn rates_text(&self) -> String {
+        let rate = |(name, runs, rate): (&str, u64, f64)| match runs {
+            0 => format!("no {name}"),
+            _ => format!("{name}: {runs} ({rate:.1} in 1,000 runs)"),
+        };
+        self.rates().map(rate).join(", ")
+    }
+
+    pub(super) fn per_thousand(&self, count: u64) -> f64 {
+        count as f64 * 1000.0 / self.runs.max(1) as f64
+    }
+
+    /// Returns the percentage of the successful operations that were checked for linearizability.
+    pub(super) fn checked_percent(&self) -> f64 {
+        self.checked_operations as f64 * 100.0 / self.ok_operations.max(1) as f64
+    }
+
     /// Returns the sweep's throughput, or 0 if it used no CPU time.
     pub(super) fn runs_per_core_hour(&self) -> f64 {
         if self.core_seconds > 0.0 { self.runs as f64 * 3600.0 / self.core_seconds } else { 0.0 }
@@ -199,9 +249,10 @@ impl NightlyRun {
         let NightlyRun { date, hours, seed_base, .. } = self;
         let commit = self.commit.as_ref().map_or(String::new(), |it| format!(" of {it}"));
         let shard = self.shard.as_ref().map_or(String::new(), |it| format!(" --shard {it}"));
+        let known = self.known_file.as_ref().map_or(String::new(), |it| format!(" --known {it}"));
         format!(
             "nightly run {date}{commit}\n  \
-             reproduce: cargo ci nightly --hours {hours} --seed-base {seed_base}{shard}"
+             reproduce: cargo ci nightly --hours {hours} --seed-base {seed_base}{shard}{known}"
         )
     }
 

@@ -1,5 +1,7 @@
-//! The steps of a nightly run that ignore its time limit: builds, tests with real processes, and `cargo ci all`.
+//! The steps of a nightly run that call Cargo: builds, tests with real processes, and `cargo ci all`.
 
+use std::fs::File;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
@@ -7,12 +9,17 @@ use clap::ValueEnum as _;
 use serde::de::DeserializeOwned;
 
 use super::record::{Outcome, Part};
+use super::sample::{Sampler, shuffle};
 use super::{OUTPUT_DIR, terminal};
 use crate::all;
 use crate::cargo::cargo;
 use crate::tune::tune;
 
 const PROCESSES: [&str; 5] = ["test", "--test", "it", "--test", "real"];
+
+/// The fraction of a short run's time limit for the tests with real processes, and how many of them start together.
+const PROCESSES_SHARE: f64 = 0.1;
+const PROCESSES_BATCH: usize = 6;
 
 /// The simulator build that runs the sweep.
 pub(super) enum Sweeper {
@@ -109,43 +116,62 @@ pub(super) fn sim_output<T: DeserializeOwned>(
 }
 
 /// Returns the last five non-empty lines of a command's stderr.
-fn stderr_tail(output: &Output) -> String {
+pub(super) fn stderr_tail(output: &Output) -> String {
     let text = String::from_utf8_lossy(&output.stderr);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
     lines[lines.len().saturating_sub(5)..].join("\n")
 }
 
-/// Runs the tests that start real server processes on this machine.
-pub(super) fn processes(root: &Path, are_built: bool) -> Part {
-    let mut part = Part {
-        name: "real processes".to_owned(),
-        repro: format!("cargo {}", PROCESSES.join(" ")),
-        outcome: Outcome::Fail,
-        ..Part::default()
-    };
+/// Runs the tests that start real server processes on this machine: a sample, if there is a sampler.
+pub(super) fn processes(root: &Path, are_built: bool, sampler: Option<&mut Sampler<'_>>) -> Part {
     if !are_built {
-        "the tests do not compile; run the command to see why".clone_into(&mut part.note);
-        return part;
+        return failed_processes("the tests do not compile; run the command to see why".to_owned());
     }
-    terminal::progress("real processes");
-    match cargo(root).args(PROCESSES).output() {
-        Ok(output) => {
-            let success = output.status.success();
-            part.outcome = if success { Outcome::Pass } else { Outcome::Fail };
-            part.note = test_summary(&String::from_utf8_lossy(&output.stdout));
-            if !success {
-                part.note = format!("{}\n{}", part.note, save_output(root, &output));
-            }
+    let Some(sampler) = sampler else {
+        terminal::progress("real processes");
+        return run_tests(root, &[]);
+    };
+    let listed = cargo(root).args(PROCESSES).args(["--", "--list"]).output().map(|it| it.stdout);
+    let listed = String::from_utf8_lossy(&listed.unwrap_or_default()).into_owned();
+    let mut names: Vec<&str> = listed.lines().filter_map(|it| it.strip_suffix(": test")).collect();
+    shuffle(&mut names, &sampler.seed, |name| name);
+    let what = "tests with real processes";
+    let batches = sampler.in_order(what, &names, PROCESSES_BATCH, PROCESSES_SHARE, |chosen| {
+        // The test harness takes only one name to run, but any number to skip.
+        let others = names.iter().filter(|it| !chosen.contains(it)).flat_map(|it| ["--skip", it]);
+        let mut part = run_tests(root, &["--exact"].into_iter().chain(others).collect::<Vec<_>>());
+        if part.outcome == Outcome::Pass {
+            part.note.clear();
         }
-        Err(cause) => part.note = format!("cannot start cargo: {cause}"),
+        part
+    });
+    let all = batches.into_iter().reduce(Part::and);
+    all.unwrap_or_else(|| failed_processes("the command lists no tests".to_owned()))
+}
+
+fn failed_processes(note: String) -> Part {
+    let (name, repro) = ("real processes".to_owned(), format!("cargo {}", PROCESSES.join(" ")));
+    Part { name, outcome: Outcome::Fail, note, repro }
+}
+
+fn run_tests(root: &Path, filter: &[&str]) -> Part {
+    let output = match cargo(root).args(PROCESSES).arg("--").args(filter).output() {
+        Ok(output) => output,
+        Err(cause) => return failed_processes(format!("cannot start cargo: {cause}")),
+    };
+    let note = test_summary(&String::from_utf8_lossy(&output.stdout));
+    if output.status.success() {
+        Part { outcome: Outcome::Pass, ..failed_processes(note) }
+    } else {
+        failed_processes(format!("{note}\n{}", save_output(root, &output)))
     }
-    part
 }
 
 /// Saves the output of failed tests, since a rerun may pass. Returns a line that says where it is.
 fn save_output(root: &Path, output: &Output) -> String {
     let path = format!("{OUTPUT_DIR}/reports/processes.log");
-    match std::fs::write(root.join(&path), [&output.stdout[..], &output.stderr].concat()) {
+    let file = File::options().create(true).append(true).open(root.join(&path));
+    match file.and_then(|mut it| it.write_all(&[&output.stdout[..], &output.stderr].concat())) {
         Ok(()) => format!("output: {path}"),
         Err(cause) => format!("cannot write {path}: {cause}"),
     }
@@ -188,7 +214,7 @@ mod tests {
         std::fs::create_dir_all(root.join(OUTPUT_DIR).join("reports")).unwrap();
         std::fs::write(root.join("Cargo.toml"), "broken manifest").unwrap();
 
-        let part = processes(&root, true);
+        let part = processes(&root, true, None);
 
         assert_eq!(part.outcome, Outcome::Fail);
         let (_, path) = part.note.split_once("output: ").unwrap();
@@ -207,7 +233,7 @@ mod tests {
     #[test]
     fn tests_that_cannot_be_built_or_started_fail() {
         for are_built in [false, true] {
-            let part = processes(Path::new("/no/such/folder"), are_built);
+            let part = processes(Path::new("/no/such/folder"), are_built, None);
             assert_eq!(part.outcome, Outcome::Fail, "{}", part.note);
         }
     }

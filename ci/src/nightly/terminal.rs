@@ -3,13 +3,19 @@
 
 use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
+use std::time::Duration;
 
 use anstream::{eprintln, println};
+use mettle_checker::display::printable;
 
 use super::record::{NightlyRun, Outcome, Part};
+use super::sightings;
 
 /// The maximum number of failures in the summary. The HTML page lists all of them.
 const GROUPS: usize = 4;
+
+/// The time between two lines of progress.
+pub(super) const PROGRESS_EVERY: Duration = Duration::from_secs(30);
 
 pub(super) fn say(text: &str) {
     eprintln!("{text}");
@@ -40,7 +46,8 @@ fn clear() {
 /// Prints the final summary.
 pub(super) fn summary(nightly: &NightlyRun, directory: &Path) {
     clear();
-    println!("{}\n  page       {}", text(nightly), directory.join("index.html").display());
+    let text = text(nightly).lines().map(printable).collect::<Vec<_>>().join("\n");
+    println!("{text}\n  page       {}", directory.join("index.html").display());
 }
 
 fn text(nightly: &NightlyRun) -> String {
@@ -48,13 +55,13 @@ fn text(nightly: &NightlyRun) -> String {
     let mut lines = vec![
         format!("{}: {}", nightly.verdict.to_uppercase(), nightly.title()),
         format!(
-            "  sweep      {} runs: {} pass, {} failed, {} undecided; {:.0} runs per core-hour",
+            "  sweep      {} runs in {:.1} minutes, {:.0} per core-hour; {:.1} % of operations checked",
             sweep.runs,
-            sweep.pass,
-            sweep.failed,
-            sweep.undecided,
-            sweep.runs_per_core_hour()
+            sweep.seconds / 60.0,
+            sweep.runs_per_core_hour(),
+            sweep.checked_percent()
         ),
+        format!("             {}", sweep.rates_text()),
     ];
     let caught = nightly.canaries.iter().filter(|canary| canary.caught).count();
     let odd = nightly.canaries.iter().filter(|canary| canary.caught && canary.complaint.is_some());
@@ -72,19 +79,24 @@ fn text(nightly: &NightlyRun) -> String {
         Outcome::Skipped => "skipped",
     };
     lines.push(format!("  processes  {outcome}"));
-    lines.extend(nightly.processes.note.lines().map(|line| format!("    {line}")));
+    if !nightly.sampled.is_empty() {
+        lines.push(format!("  sampled    {}", nightly.sampled.join(", ")));
+    }
+    lines.extend(nightly.known.lines().iter().map(|line| format!("  {line}")));
     let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|it| (format!("missed {}: {}", it.bug, it.wrong), &it.repro));
     let failed = nightly.failed_parts();
     let failed = failed.map(|Part { name, repro, .. }| (format!("failed {name}"), repro));
-    let groups = mettle_reports::sweep::groups(&nightly.groups);
-    let groups = groups.iter().map(|group| {
+    let (new, seen) = sightings::groups(nightly);
+    let groups =
+        new.iter().map(|(it, _)| ("NEW", it)).chain(seen.iter().map(|(it, _)| ("seen before", it)));
+    let groups = groups.map(|(age, group)| {
         let it = &group.messages[0];
         let small = it.small.as_ref().map(|small| format!(" (shrunk to {})", small.size_text()));
         let small = small.unwrap_or_default();
-        (format!("{} × {}{small}", group.count, group.title), &it.repro)
+        (format!("{age}: {} × {}{small}", group.count, group.title), &it.repro)
     });
-    let bad: Vec<_> = missed.chain(failed).chain(groups).collect();
+    let bad: Vec<_> = groups.chain(missed).chain(failed).collect();
     for (what, repro) in bad.iter().take(GROUPS) {
         lines.push(format!("  {what}\n    {repro}"));
     }
@@ -95,7 +107,6 @@ fn text(nightly: &NightlyRun) -> String {
         let more = if others.is_empty() { "" } else { "; see the page for more gaps" };
         lines.push(format!("  coverage   {gap}{more}"));
     }
-    lines.extend(nightly.coverage.lines().iter().map(|line| format!("  {line}")));
     lines.extend(nightly.incomplete_reason().map(|why| format!("  {why}")));
     lines.join("\n")
 }

@@ -113,7 +113,7 @@ fn run<'a>(
         not_checked: gaps().take(GAPS_SHOWN).collect(),
         also_not_checked: gaps().skip(GAPS_SHOWN).chain(checked::routine(verdict)).collect(),
         unchecked: omissions.flat_map(|note| note.records.iter().copied()).collect(),
-        excused: mettle_excuses::listed(verdict.excuses()),
+        excused: verdict.excused(),
         notes: verdict
             .other_notes()
             .map(|it| format!("{}: {}", id(&it.checker), it.reason))

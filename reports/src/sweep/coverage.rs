@@ -32,6 +32,8 @@ pub struct Coverage {
     pub(super) checks: BTreeMap<String, CheckTotals>,
     /// How often each excuse was used.
     pub(super) excuses: BTreeMap<String, u64>,
+    /// How often each kind of fault was armed, fired, had an effect and was skipped.
+    pub(super) faults: BTreeMap<String, [u64; 4]>,
     /// Cases by feature, then by fault family or second feature, then by check family.
     matrix: BTreeMap<String, BTreeMap<String, BTreeMap<String, u64>>>,
 }
@@ -60,6 +62,9 @@ impl Coverage {
         }
         self.operations += ok + fail + unknown;
         verdict.excuses().into_iter().for_each(|(name, uses)| self.add_excuse(name, uses));
+        for it in &verdict.faults {
+            self.add_fault(&it.name, [it.armed, it.fired, it.effect, it.skipped]);
+        }
         let mut columns = BTreeMap::from([(RUNS, 1)]);
         for (name, &cases) in &verdict.examined {
             let (id, runs) = (IDS.get(name).copied().unwrap_or(name), u64::from(cases > 0));
@@ -95,6 +100,7 @@ impl Coverage {
         }
         self.operations += other.operations;
         other.excuses.iter().for_each(|(name, uses)| self.add_excuse(name, *uses));
+        other.faults.iter().for_each(|(name, counts)| self.add_fault(name, *counts));
         for (id, totals) in &other.checks {
             self.add_check(id, *totals);
         }
@@ -107,6 +113,26 @@ impl Coverage {
                 );
             }
         }
+    }
+
+    /// Returns how often each excuse was used.
+    pub fn excuses(&self) -> impl Iterator<Item = (&str, u64)> {
+        self.excuses.iter().map(|(name, uses)| (name.as_str(), *uses))
+    }
+
+    fn add_fault(&mut self, name: &str, counts: [u64; 4]) {
+        let sums = self.faults.entry(name.to_owned()).or_default();
+        sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
+    }
+
+    /// Sums up the faults in one line, unless there were none.
+    pub fn faults_line(&self) -> Option<String> {
+        let [armed, fired, effect, skipped] =
+            [0, 1, 2, 3].map(|at| self.faults.values().map(|it| it[at]).sum::<u64>());
+        (!self.faults.is_empty()).then(|| {
+            let kinds = count(self.faults.len(), "kind");
+            format!("faults of {kinds}: armed {armed}, fired {fired}, effect {effect}, skipped {skipped}")
+        })
     }
 
     fn add_excuse(&mut self, name: &str, uses: u64) {

@@ -1,4 +1,4 @@
-//! Groups failures by check and kind of violation. One bug shows with many faults, and with several messages.
+//! Describes the failures of a sweep, and groups them by [signature](super::signature).
 
 use std::cmp::Reverse;
 
@@ -6,6 +6,7 @@ use mettle_checker::{anomaly, display};
 use mettle_scenarios::checks;
 use serde::{Deserialize, Serialize};
 
+use super::signature::Signature;
 use crate::verdict::{Bucket, QUOTING};
 
 /// The maximum length of a title that quotes a message, in characters.
@@ -34,13 +35,19 @@ pub struct Failure {
     pub report: Option<String>,
     /// The example after shrinking.
     pub small: Option<Shrunk>,
+    /// The operation, options and wire forms of the request that went wrong; in the shrunk run, if there is one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub request: Vec<String>,
+    /// The kinds of fault and the directed tests of that run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<String>,
 }
 
 /// A failed run that `shrink` has reduced.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shrunk {
     left: Size,
-    complete: bool,
+    pub(super) complete: bool,
     pub(super) report: String,
     pub(super) repro: String,
 }
@@ -57,6 +64,9 @@ struct Size {
 pub struct Group {
     /// The check and the kind of violation, such as `epoch.durable: lost write`.
     pub title: String,
+    /// What identifies the cause. The same bug has the same text in another sweep, if both or neither shrank it.
+    #[serde(default)]
+    pub signature: String,
     /// The number of runs.
     pub count: u64,
     /// One entry per message, starting with the best example. Never empty.
@@ -102,8 +112,7 @@ impl Failure {
             first_seed: seed,
             reason: reason.into(),
             repro: repro.into(),
-            report: None,
-            small: None,
+            ..Failure::default()
         }
     }
 
@@ -115,35 +124,42 @@ impl Failure {
     }
 
     /// Returns the kind of violation, unless only the message tells causes apart, as with two panics.
-    fn anomaly(&self) -> Option<&str> {
+    pub(super) fn anomaly(&self) -> Option<&str> {
         let is_generic = self.verdict == "error" || QUOTING.contains(&&*self.checker);
         anomaly::split(&self.reason).0.filter(|_| !is_generic)
-    }
-
-    fn cause(&self) -> [&str; 3] {
-        [&self.verdict, &self.checker, self.anomaly().unwrap_or(&self.sentence)]
     }
 
     fn title(&self) -> String {
         let what = self.anomaly().or(self.reason.lines().next()).unwrap_or_default();
         format!("{}: {}", self.checker, display::fitted(what, TITLE_CHARS))
     }
+
+    /// Returns whether the failure needs every action and option that it lists.
+    pub(super) fn is_minimal(&self) -> bool {
+        self.small.as_ref().is_some_and(|it| it.complete)
+    }
 }
 
 /// Groups failures, the most frequent first and undecided runs last. An example is a shrunk run if possible, or else
 /// a run with a report.
+///
+/// Completely shrunk failures share a group if their signatures are equal. Any other failure joins the first of those
+/// groups whose needs its run meets.
 pub fn groups(failures: &[Failure]) -> Vec<Group> {
     let mut failures = failures.to_vec();
-    failures.sort_by_key(|it| (it.small.is_none(), it.report.is_none(), it.first_seed));
-    let mut groups: Vec<Group> = Vec::new();
+    failures.sort_by_key(|it| {
+        (!it.is_minimal(), it.small.is_none(), it.report.is_none(), it.first_seed)
+    });
+    let mut groups: Vec<(Signature, Group)> = Vec::new();
     for failure in failures {
-        let Some(group) = groups.iter_mut().find(|it| it.messages[0].cause() == failure.cause())
-        else {
-            groups.push(Group {
-                title: failure.title(),
-                count: failure.count,
-                messages: vec![failure],
-            });
+        let own = Signature::of(&failure);
+        let fitting = groups.iter_mut().filter(|(it, _)| *it == own || it.explains(&failure));
+        let has_message =
+            |group: &Group| group.messages.iter().any(|it| it.sentence == failure.sentence);
+        let Some((_, group)) = fitting.min_by_key(|(_, group)| !has_message(group)) else {
+            let title = format!("{}{}", failure.title(), own.needs());
+            let (signature, count) = (own.to_string(), failure.count);
+            groups.push((own, Group { title, signature, count, messages: vec![failure] }));
             continue;
         };
         group.count += failure.count;
@@ -152,6 +168,7 @@ pub fn groups(failures: &[Failure]) -> Vec<Group> {
             None => group.messages.push(failure),
         }
     }
+    let mut groups: Vec<Group> = groups.into_iter().map(|(_, group)| group).collect();
     groups.sort_by_key(|it| (it.messages[0].verdict == "unknown", Reverse(it.count)));
     groups
 }

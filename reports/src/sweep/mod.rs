@@ -5,9 +5,12 @@ mod dimensions;
 #[cfg(test)]
 mod exclusions;
 mod failures;
+mod known;
 pub mod page;
+mod signature;
 #[cfg(test)]
 mod tests;
 
 pub use coverage::Coverage;
 pub use failures::{Failure, Group, Shrunk, groups};
+pub use known::KnownRuns;

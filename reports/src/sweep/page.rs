@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use mettle_checker::display::{count, xml};
 
 use super::dimensions::{self, ANY, RUNS};
-use super::{Coverage, Failure, Group, groups};
+use super::{Coverage, Failure, Group, KnownRuns, groups};
 use crate::checks::meaning;
 
 /// The style sheet of the page.
@@ -30,15 +30,38 @@ pub fn document(
     )
 }
 
-/// Renders the failures by group, the matrix and the table of checks. Report paths must be relative to the page.
+/// Renders the failures by group, and the [coverage](coverage_sections). Report paths must be relative to the page.
 pub fn sections(failures: &[Failure], coverage: &Coverage) -> String {
-    let articles = joined(groups(failures).iter().map(article));
+    let groups = groups(failures).into_iter().map(|it| (it, String::new()));
+    group_section("Failures", groups) + &coverage_sections(coverage)
+}
+
+/// Renders groups of failures, each with a remark in plain text.
+pub fn group_section(title: &str, groups: impl Iterator<Item = (Group, String)>) -> String {
+    let articles = joined(groups.map(|(group, remark)| article(&group, &remark)));
     let none = if articles.is_empty() { "<p class=\"good\">None.</p>" } else { "" };
+    format!("<section><h2>{}</h2>{none}{articles}</section>\n", xml(title))
+}
+
+/// Renders the entries of a list of known failures, or nothing without a list.
+pub fn known_section(known: &KnownRuns) -> String {
+    let articles = joined(known.matched().map(|(name, it)| {
+        format!("<article><p><b>{} × {}</b></p>{}</article>", it.count, xml(name), example(it))
+    }));
+    let warning =
+        joined(known.warning().iter().map(|it| format!("<p class=\"doubt\">{}</p>", xml(it))));
+    if articles.is_empty() && warning.is_empty() {
+        return String::new();
+    }
     format!(
-        "<section><h2>Failures</h2>{none}{articles}</section>\n{}{}",
-        matrix(coverage),
-        checks(coverage)
+        "<section><h2>Known failures <span class=\"quiet\">these do not fail their runs</span></h2>\
+         {articles}{warning}</section>\n"
     )
+}
+
+/// Renders the matrix, and the tables of checks and faults.
+pub fn coverage_sections(coverage: &Coverage) -> String {
+    [matrix(coverage), checks(coverage), faults(coverage)].concat()
 }
 
 /// Renders a collapsed list, or nothing if it is empty.
@@ -58,7 +81,7 @@ fn joined(parts: impl Iterator<Item = String>) -> String {
     parts.collect()
 }
 
-fn article(group: &Group) -> String {
+fn article(group: &Group, remark: &str) -> String {
     let (first, others) = (&group.messages[0], &group.messages[1..]);
     let class = if first.verdict == "unknown" { "doubt" } else { "bad" };
     let rule = meaning(&first.checker)
@@ -71,7 +94,7 @@ fn article(group: &Group) -> String {
         "<article><p><b class=\"{class}\">{} × {}</b> <span class=\"quiet\">{}</span></p>{rule}{}{others}</article>",
         group.count,
         xml(&group.title),
-        xml(&first.verdict.replace('_', " ")),
+        xml(format!("{} {remark}", first.verdict.replace('_', " ")).trim_end()),
         example(first)
     )
 }
@@ -191,4 +214,18 @@ fn checks(coverage: &Coverage) -> String {
         details(&count(coverage.checks.len(), "check"), &table),
         list("Excuses", &excuses),
     )
+}
+
+fn faults(coverage: &Coverage) -> String {
+    let Some(total) = coverage.faults_line() else { return String::new() };
+    let rows = coverage.faults.iter().map(|(name, counts)| {
+        let cells = joined(counts.iter().map(|it| format!("<td>{it}</td>")));
+        format!("<tr><th>{}</th>{cells}</tr>", xml(name))
+    });
+    let table = format!(
+        "<div class=\"matrix\"><table><tr><th>fault</th><th>armed</th><th>fired</th><th>effect</th>\
+         <th>skipped</th></tr>{}</table></div>",
+        joined(rows)
+    );
+    format!("<section><h2>Faults</h2>{}</section>\n", details(&total, &table))
 }

@@ -45,6 +45,52 @@ fn messages_of_one_violation_form_one_group_and_panics_do_not() {
 }
 
 #[test]
+fn groups_follow_what_a_shrunk_failure_needs() {
+    let words = |text: &str| text.split_whitespace().map(str::to_owned).collect();
+    let found = |seed, check, anomaly: &str, request, actions, is_shrunk: bool| Failure {
+        request: words(request),
+        actions: words(actions),
+        small: is_shrunk.then(|| Shrunk::new(0, 0, true, "", "")),
+        ..failure(check, seed, &format!("{anomaly}: it broke"))
+    };
+    let all = groups(&[
+        found(1, "linearizability", "lost write", "RangeStream range sort_target", "", true),
+        found(
+            2,
+            "serializable",
+            "inconsistent read",
+            "RangeStream range serializable sort_target",
+            "",
+            true,
+        ),
+        found(
+            3,
+            "linearizability",
+            "wrong response",
+            "RangeStream limit range sort_target",
+            "loss",
+            false,
+        ),
+        found(4, "linearizability", "lost write", "range", "kill", true),
+        found(5, "linearizability", "lost write", "put", "power_loss", true),
+        found(6, "linearizability", "lost write", "range", "clock_step partition", true),
+        found(7, "linearizability", "lost write", "range", "bit_rot", false),
+        found(8, "linearizability", "lost write", "txn", "crash_loop loss", false),
+        found(9, "linearizability", "lost write", "RangeStream range sort_target", "", false),
+    ]);
+    let listed: Vec<_> = all.iter().map(|it| (it.count, it.signature.as_str())).collect();
+    assert_eq!(
+        listed,
+        [
+            (4, "broken wrong read (needs RangeStream, range, sort_target)"),
+            (3, "broken linearizability: lost write (needs crash)"),
+            (1, "broken linearizability: lost write (needs clock fault, network fault)"),
+            (1, "broken linearizability: lost write"),
+        ]
+    );
+}
+
+#[test]
 fn an_empty_cell_is_a_need_or_part_of_one_gap() {
     let mut unfired = run(&["arbiter"], "lease");
     unfired.faults[0].fired = 0;

@@ -22,8 +22,8 @@ struct Partition<M: Model> {
     calls: Vec<Call<SpecOp<M>>>,
 }
 
-/// Returns the earliest violation, or else an inconclusive result if there is one.
-pub(crate) fn linearizability<M: Model>(history: &[Record], crashes: &Crashes) -> Option<Finding> {
+/// Returns each partition's first finding: the violations by time, and then the inconclusive results.
+pub(crate) fn linearizability<M: Model>(history: &[Record], crashes: &Crashes) -> Vec<Finding> {
     let mut partitions: BTreeMap<u64, Partition<M>> = BTreeMap::new();
     let mut misfit = None;
     for (id, record) in history.iter().enumerate() {
@@ -58,7 +58,9 @@ pub(crate) fn linearizability<M: Model>(history: &[Record], crashes: &Crashes) -
         M::prepare(&mut partition.calls, crashes);
     }
     let findings = partitions.into_values().filter_map(|partition| partition.check(history));
-    misfit.into_iter().chain(findings).min_by_key(|finding| (finding.verdict, finding.at_ns))
+    let mut findings: Vec<Finding> = misfit.into_iter().chain(findings).collect();
+    findings.sort_by_key(|finding| (finding.verdict, finding.at_ns));
+    findings
 }
 
 fn operation<M: Model>(record: &Record) -> M::Op {
@@ -154,7 +156,10 @@ mod tests {
             }
         };
         let history: Vec<Record> = operations.into_iter().zip(0..).map(record).collect();
-        linearizability::<M>(&history, &Crashes::default()).map(|finding| finding.reason)
+        linearizability::<M>(&history, &Crashes::default())
+            .into_iter()
+            .next()
+            .map(|finding| finding.reason)
     }
 
     #[test]

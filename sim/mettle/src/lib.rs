@@ -61,6 +61,7 @@ mod engine;
 mod executables;
 mod history;
 mod job;
+mod known;
 mod lead_up;
 pub mod models;
 mod node;

@@ -17,6 +17,7 @@ use mettle_world::trace::{Columns, Keep, Kind, Line, Topic, Trace};
 use crate::executables::{self, Executables};
 use crate::history::line;
 use crate::job::{Job, Judged, Output, read_part};
+use crate::known;
 use crate::models::Crashes;
 use crate::run::{self, Ended, State};
 use crate::system::System;
@@ -55,8 +56,12 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         record.row(id, ask, is_write)
     });
     let rows: Vec<Row> = rows.collect();
-    ended.state.findings.extend(system.workload.check(history, &crashes));
+    let mut of_history = system.workload.check(history, &crashes).into_iter();
+    let first =
+        of_history.find(|it| !known::counts(&system.rules, &job.plan, &mut ended.state, it));
+    ended.state.findings.extend(first);
     let mut verdict = verdict(&job.plan, system, &ended, &rows, &trace);
+    known::settle(&system.rules, &job.plan, &ended.state, &mut verdict);
     verdict.notes.extend(output.note);
     let lines = trace.take_lines();
     let events = output.around_ns.map(|at_ns| around(&lines, at_ns)).unwrap_or_default();

@@ -55,6 +55,9 @@ pub(crate) struct Rules {
     pub(crate) allows_shared_wakeups: bool,
     /// Whether a node need not serve after the faults are healed, while another does.
     pub(crate) allows_standbys: bool,
+    /// The text of the list of known failures.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) known: Option<String>,
 }
 
 impl Rules {
@@ -84,6 +87,7 @@ impl Default for Rules {
             environment: BTreeMap::new(),
             allows_shared_wakeups: false,
             allows_standbys: false,
+            known: None,
         }
     }
 }

@@ -97,7 +97,7 @@ pub(crate) trait Workload: Send + Sync {
     fn describe(&self, op: &Value) -> serde_json::Result<(String, bool)>;
     /// Returns whether an operation can change the state, and its partition.
     fn access(&self, op: &Value) -> (bool, u64);
-    fn check(&self, history: &[Record], crashes: &Crashes) -> Option<Finding>;
+    fn check(&self, history: &[Record], crashes: &Crashes) -> Vec<Finding>;
     /// Returns whether all its replies can be encoded.
     fn has_format(&self) -> bool;
     fn encode(&self, reply: &Reply) -> serde_json::Result<String>;
@@ -124,8 +124,8 @@ impl Workload for NoModel {
         unreachable!("a test without a model has no operations")
     }
 
-    fn check(&self, _: &[Record], _: &Crashes) -> Option<Finding> {
-        None
+    fn check(&self, _: &[Record], _: &Crashes) -> Vec<Finding> {
+        Vec::new()
     }
 
     fn has_format(&self) -> bool {
@@ -174,7 +174,7 @@ impl<M: Model> Workload for Erased<M> {
         (M::record(&op, None).is_some(), M::partition(&op))
     }
 
-    fn check(&self, history: &[Record], crashes: &Crashes) -> Option<Finding> {
+    fn check(&self, history: &[Record], crashes: &Crashes) -> Vec<Finding> {
         check::linearizability::<M>(history, crashes)
     }
 

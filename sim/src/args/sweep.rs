@@ -29,6 +29,9 @@ pub(crate) struct SweepArgs {
     /// With --fresh: derive the seeds from this text, such as a commit hash, instead of the date
     #[arg(long, value_name = "TEXT", requires = "fresh")]
     pub(crate) seed_base: Option<String>,
+    /// Count the failures that this file lists, instead of failing; `etcd` is the list of etcd's bugs
+    #[arg(long, value_name = "FILE")]
+    pub(crate) known: Option<PathBuf>,
     /// Start no more runs after this many failures
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     pub(crate) max_failures: Option<u64>,

@@ -14,6 +14,7 @@
 //! | `planted` | checks that every planted bug is caught |
 //! | `track_record` | measures how many runs it takes to catch each planted bug |
 //! | `saved_plans`, `renew` | check that each saved plan still catches its bug, and replace stale plans |
+//! | `known` | loads `--known`, and drafts an entry for a report |
 //! | `save` | writes a saved plan |
 //! | `ablate` | finds which single kind of fault catches a planted bug |
 //! | `list` | lists the scenarios |
@@ -27,6 +28,7 @@ mod bug_search;
 mod crashes;
 mod determinism;
 mod faults;
+mod known;
 mod list;
 mod load;
 mod new;
@@ -54,6 +56,7 @@ mod why;
 pub(crate) use ablate::ablate;
 pub(crate) use crashes::crashes;
 pub(crate) use faults::faults;
+pub(crate) use known::{draft, with_known};
 pub(crate) use list::list;
 pub(crate) use new::new;
 pub(crate) use plan::plan;

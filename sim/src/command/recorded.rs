@@ -8,7 +8,7 @@ use mettle_harness::system::METTLE;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 
-use super::repro;
+use super::{known, repro};
 use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
@@ -35,7 +35,7 @@ fn report_at(path: &Path) -> Option<&Path> {
     report.join("verdict.json").is_file().then_some(report)
 }
 
-/// Returns the program for a report's executables, unless `--server` gave others. Rejects a report of any other system.
+/// Returns the program for a report's known failures and executables, unless `--server` gave others. Rejects a report of any other system.
 /// Call this before reading the plan, which may name probes that Mettle lacks.
 pub(super) fn select_system(
     path: &Path,
@@ -44,6 +44,8 @@ pub(super) fn select_system(
 ) -> Result<Program, HarnessError> {
     let Some(report) = report_at(path) else { return Ok(given) };
     verdict(report)?;
+    let list = report.join(mettle_sweep::known::FILE);
+    let given = if list.is_file() { known::recorded(&list, given)? } else { given };
     let Some(manifest) = Manifest::read(report)?.filter(|_| given.executables.is_none()) else {
         return Ok(given);
     };
@@ -56,7 +58,7 @@ pub(super) fn select_system(
             remedy: "name the recorded program with --server, or pass --force".to_owned(),
         });
     }
-    Program::testing(&manifest.programs)
+    Ok(Program { known: given.known, ..Program::testing(&manifest.programs)? })
 }
 
 /// Rejects the plan of a report on executables if `--server` is missing. A pass of the built-in server would look like

@@ -44,9 +44,10 @@ pub(super) fn kept(file: &Path) -> String {
     format!("{} run {}", sim(), quoted(file))
 }
 
-/// Appends the flags that select the program's executables, if it has any.
+/// Appends the flags that select the program's executables and its known failures.
 pub(crate) fn with_server(command: String, program: Program) -> String {
-    program.executables.into_iter().fold(command, |command, it| command + " " + &flags(it))
+    let known = program.known.map(|(name, _)| format!("--known {}", quoted(name)));
+    program.executables.map(flags).into_iter().chain(known).fold(command, |all, it| all + " " + &it)
 }
 
 /// Returns the flags that select these executables.

@@ -5,7 +5,6 @@ use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::PathBuf;
 use std::process::Output;
 
-use mettle_cluster::target::executable::Programs;
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
@@ -72,7 +71,7 @@ impl RunJob {
             steps: None,
             seconds: None,
             runner: None,
-            words: program.executables.map(Programs::args).unwrap_or_default(),
+            words: program.words(),
             env: Vec::new(),
             folder: None,
             forward: Forward::default(),

@@ -10,6 +10,7 @@ use mettle_reports::program;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario};
 use mettle_server::probe::NAMES;
+use mettle_sweep::known::Known;
 
 use crate::error::HarnessError;
 use crate::planner;
@@ -23,17 +24,27 @@ pub(crate) struct Program {
     pub(crate) probes: &'static [&'static str],
     /// The executables that the members run; `None` for a server that is part of the child.
     pub(crate) executables: Option<&'static Programs>,
+    /// The value of `--known`, and the list that it names.
+    pub(crate) known: Option<&'static (PathBuf, Known)>,
 }
 
 impl Program {
     /// The simulator binary, with Mettle's server.
-    pub(crate) const SIMULATOR: Program = Program { test: None, probes: NAMES, executables: None };
+    pub(crate) const SIMULATOR: Program =
+        Program { test: None, probes: NAMES, executables: None, known: None };
 
     /// Returns the simulator binary with these executables as its server, if there are any.
     pub(crate) fn testing(executables: &Programs) -> Result<Program, HarnessError> {
         // A command makes this choice once or twice, so the leak is bounded.
         let executables = executables.find()?.map(|found| &*Box::leak(Box::new(found)));
         Ok(Program { executables, ..Program::SIMULATOR })
+    }
+
+    /// Returns the arguments that select the server and the known failures in a child.
+    pub(crate) fn words(self) -> Vec<OsString> {
+        let known =
+            self.known.into_iter().flat_map(|(_, list)| ["--known".into(), list.text().into()]);
+        self.executables.into_iter().flat_map(Programs::args).chain(known).collect()
     }
 
     /// Draws the plan of a run on this program's server.

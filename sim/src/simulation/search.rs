@@ -30,7 +30,7 @@ pub(super) fn first_failure(simulation: &Simulation) -> Result<Option<Failure>, 
     }
     let test = this_test()?;
     let probes = simulation.custom.system.probes();
-    let program = Program { test: Some(test), probes, executables: None };
+    let program = Program { test: Some(test), probes, ..Program::SIMULATOR };
     let folder = folder(test)?;
     let failing = match std::env::var_os(command::PLAN) {
         Some(plan) => failing(program, command::read(Path::new(&plan), probes)?, &folder)?,

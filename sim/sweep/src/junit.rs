@@ -5,15 +5,15 @@ use std::collections::BTreeMap;
 use mettle_checker::build::Build;
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
 
-use crate::{Outcome, RunRecord};
+use crate::{Outcome, RunRecord, known};
 
 /// The test cases so far.
 #[derive(Debug, Default)]
 pub struct Junit {
     /// By scenario and seed.
     cases: BTreeMap<String, BTreeMap<u64, Case>>,
-    /// What each run did not check, by the class and name of its case.
-    not_checked: BTreeMap<(String, String), Vec<String>>,
+    /// Each run's known failures and what it did not check, by the class and name of its case.
+    notes: BTreeMap<(String, String), Vec<String>>,
 }
 
 impl Junit {
@@ -26,9 +26,9 @@ impl Junit {
         });
         let (class, name) = (run.scenario.clone(), format!("seed {}", run.seed));
         if let Outcome::Verdict(verdict) = &run.judged {
-            for reason in verdict.not_checked() {
-                let lines = self.not_checked.entry((class.clone(), name.clone())).or_default();
-                lines.push(format!("not checked: {reason}"));
+            let known = known::counted(verdict).filter_map(|(_, note)| Some(note?.reason.clone()));
+            for line in known.chain(verdict.not_checked().map(|it| format!("not checked: {it}"))) {
+                self.notes.entry((class.clone(), name.clone())).or_default().push(line);
             }
         }
         let case = Case { class, name, seconds: Some(run.cpu_seconds), status };
@@ -49,7 +49,7 @@ impl Junit {
         });
         let suites: Vec<Suite> = incomplete.into_iter().chain(scenarios).collect();
         let output = |case: &Case| {
-            Some(self.not_checked.get(&(case.class.clone(), case.name.clone()))?.join("\n"))
+            Some(self.notes.get(&(case.class.clone(), case.name.clone()))?.join("\n"))
         };
         junit::document_with_output(command, &Build::current().long(), &suites, &output)
     }
@@ -66,6 +66,7 @@ mod tests {
             scenario: "test/x".to_owned(),
             seed: 7,
             faults: Vec::new(),
+            request: Vec::new(),
             judged: Outcome::Error("a < b && \"c\" ]]>\u{1b}[0m\nmore".to_owned()),
             cpu_seconds: 0.25,
             peak_mb: 1.5,

@@ -15,6 +15,9 @@ pub struct RunRecord {
     /// The distinct kinds of fault in the plan, sorted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<String>,
+    /// The tags of the request that went wrong, if one did.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub request: Vec<String>,
     /// The verdict or harness error.
     pub judged: Outcome,
     /// Total user and system CPU time of the run's processes, in seconds.

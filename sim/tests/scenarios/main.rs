@@ -14,6 +14,7 @@ mod commands;
 mod executables;
 mod guide;
 mod keys;
+mod known;
 mod manual;
 mod recorded_workload;
 mod regions;
@@ -63,6 +64,11 @@ fn fast() -> Vec<Test> {
         Test::new("commands::the epilogue and the drills are shown", after_history::are_shown),
         Test::new("keys::every key has a row", keys::all_have_a_row),
         Test::new("keys::input that never runs is unknown", keys::unrun_input_is_unknown),
+        Test::new(
+            "known::a listed bug passes, and another still fails",
+            known::only_the_listed_bug_passes,
+        ),
+        Test::new("known::a scenario chooses its RPC", known::the_rpc_is_recorded),
         Test::new("regions::a write takes one round trip", regions::writes_take_one_round_trip),
         Test::new("tape::a step can be removed", || {
             recorded_workload::without_one_step("smoke/basic-3", 1)

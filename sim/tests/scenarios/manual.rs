@@ -8,7 +8,9 @@ use super::commands::{SEARCHES, SESSIONS};
 use super::simulated::root;
 
 /// Commands and flags that are covered outside `commands`.
-const ELSEWHERE: [&str; 7] = [
+const ELSEWHERE: [&str; 8] = [
+    // `known` runs this.
+    "known --check",
     // `sim/tests/real` runs these.
     "real --server --members --seed --runs --server-flag --endpoints --cacert --cert --key --duration --allow",
     // `builds` runs these.

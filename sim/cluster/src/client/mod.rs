@@ -74,7 +74,7 @@ pub use self::{
     other_protocols::{Form, REFLECTION},
 };
 use crate::client::recorder::{CallResult, Count};
-use crate::generator::CallTimeout;
+use crate::generator::{CallTimeout, RangeRpc};
 use crate::target::Capabilities;
 use crate::transcript::Connection;
 pub use connection::notices_silence_ns;
@@ -266,27 +266,29 @@ impl Client {
 
     /// Sends `request` to `member` once, records it in the history and returns the outcome.
     pub async fn call(&mut self, member: Member, request: Request, deadline_ns: u64) -> Called {
-        self.call_for(member, request, CallTimeout::of(deadline_ns)).await
+        self.call_for(member, request, CallTimeout::of(deadline_ns), None).await
     }
 
     /// Like [`Client::call`], but may abandon the call in flight as `patience` specifies. An abandoned call has an
-    /// unknown outcome.
+    /// unknown outcome. `rpc` chooses how a range is read.
     pub async fn call_for(
         &mut self,
         member: Member,
         request: Request,
         patience: CallTimeout,
+        rpc: Option<RangeRpc>,
     ) -> Called {
         let (op, member) = (request.op().name(), self.serving(member));
+        let rpc = rpc.or_else(|| self.next_rpc(&request));
         let id = self.recorder.called(self.process, member, self.now_ns(), request.clone());
+        self.record_transport();
         let presented = self.present(member);
         let is_local = matches!(&request, Request::Range(range) if range.serializable);
         let may_fail = patience.abandoned_ns.is_some()
             || is_local && presented.is_new() && !self.is_indirect();
         self.recorder.waits(id, patience.deadline_ns, may_fail);
         self.note(format_args!("{} calls {id} {op} at {member}", self.number));
-        // Every second request takes its other form: a range is streamed, and a comparison omits a zero operand.
-        let sending = self.send(member, &request, patience.deadline_ns, id.is_multiple_of(2));
+        let sending = self.send(member, &request, patience.deadline_ns, Some((id, rpc)));
         let answer = match patience.abandoned_ns {
             None => sending.await,
             Some(after_ns) => self.within(after_ns, sending).await.unwrap_or_else(|| {
@@ -330,7 +332,7 @@ impl Client {
         request: Request,
         deadline_ns: u64,
     ) -> Result<Response, Status> {
-        self.send(member, &request, deadline_ns, false).await.map(tonic::Response::into_inner)
+        self.send(member, &request, deadline_ns, None).await.map(tonic::Response::into_inner)
     }
 
     /// Records a write that a call to the Lock or Election service may make. Returns the function to call with
@@ -374,15 +376,24 @@ impl Client {
         self.place.trace.record(self.now_ns(), None, Kind::Client, words);
     }
 
-    /// Boxes [`Client::exchange`], so that it is compiled once, and optimised.
+    /// Records how this process sends its requests, unless that is plain gRPC.
+    fn record_transport(&self) {
+        let forms = [self.transport.name(), self.proxy.as_ref().map(|_| "proxy")];
+        for form in forms.into_iter().flatten() {
+            self.recorder.wire_forms(|it| it.add_process(form, self.process));
+        }
+    }
+
+    /// Boxes [`Client::exchange`], so that it is compiled once, and optimised. A call in the history has its id in
+    /// `recorded`.
     fn send<'a>(
         &'a self,
         member: Member,
         request: &'a Request,
         deadline_ns: u64,
-        in_other_form: bool,
+        recorded: Option<(u64, Option<RangeRpc>)>,
     ) -> BoxFuture<'a, Result<tonic::Response<Response>, Status>> {
-        Box::pin(self.exchange(member, request, deadline_ns, in_other_form))
+        Box::pin(self.exchange(member, request, deadline_ns, recorded))
     }
 
     async fn exchange(
@@ -390,13 +401,17 @@ impl Client {
         member: Member,
         request: &Request,
         deadline_ns: u64,
-        in_other_form: bool,
+        recorded: Option<(u64, Option<RangeRpc>)>,
     ) -> Result<tonic::Response<Response>, Status> {
         let values = self.recorder.values();
         let mut kv = KvClient::new(self.converted(member)).max_decoding_message_size(usize::MAX);
         Ok(match request {
-            Request::Range(range) if in_other_form && self.can_stream(range) => {
-                let reading = self.stream_range(&mut kv, to_wire::range(range), deadline_ns);
+            // The gateway has no route for a stream.
+            Request::Range(range)
+                if let Some((id, Some(RangeRpc::RangeStream))) = recorded
+                    && !self.transport.is_json() =>
+            {
+                let reading = self.stream_range(&mut kv, id, to_wire::range(range), deadline_ns);
                 let late = || Status::deadline_exceeded("the RangeStream call timed out");
                 let response = self.within(deadline_ns, reading).await.ok_or_else(late)??;
                 response.map(|it| Response::Range(from_wire::range(it, values)))
@@ -420,8 +435,12 @@ impl Client {
             }
             Request::Txn(txn) => {
                 let mut txn = to_wire::txn(txn);
-                if in_other_form && self.has_edge_cases {
-                    to_wire::omit_zero_operands(&mut txn);
+                // Every second transaction takes its other encoding.
+                if let Some((id, _)) = recorded.filter(|(id, _)| id.is_multiple_of(2))
+                    && self.has_edge_cases
+                    && to_wire::omit_zero_operands(&mut txn)
+                {
+                    self.recorder.wire_forms(|it| it.add_record("omitted_zeros", id));
                 }
                 let mut response = kv.txn(timed(txn, deadline_ns)).await?;
                 let txn = from_wire::txn(std::mem::take(response.get_mut()), values);

@@ -2,15 +2,26 @@
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
-use mettle_checker::history::{RangeRequest, SortOrder, SortTarget};
+use mettle_checker::history::{RangeRequest, Request, SortOrder, SortTarget};
 use tonic::{Code, Response, Status};
 
 use super::{Client, Converted, timed};
 use crate::excuse::overtaken_stream;
+use crate::generator::RangeRpc;
+
+const FORM: &str = "RangeStream";
 
 impl Client {
+    /// Returns the RPC for the history's next request, if there is a choice. Every second such range is streamed.
+    pub(crate) fn next_rpc(&self, request: &Request) -> Option<RangeRpc> {
+        matches!(request, Request::Range(range) if self.can_stream(range)).then(|| {
+            let is_even = self.recorder.next_id().is_multiple_of(2);
+            if is_even { RangeRpc::RangeStream } else { RangeRpc::Range }
+        })
+    }
+
     /// Returns whether to try `RangeStream`, which needs key order and no revision filters.
-    pub(super) fn can_stream(&self, request: &RangeRequest) -> bool {
+    fn can_stream(&self, request: &RangeRequest) -> bool {
         let bounds = [
             request.min_mod_revision,
             request.max_mod_revision,
@@ -29,13 +40,15 @@ impl Client {
         is_supported && bounds == [0; 4]
     }
 
-    /// Reads all chunks.
+    /// Reads all chunks for the record `id`.
     pub(super) async fn stream_range(
         &self,
         kv: &mut KvClient<Converted>,
+        id: u64,
         request: pb::RangeRequest,
         deadline_ns: u64,
     ) -> Result<Response<pb::RangeResponse>, Status> {
+        self.recorder.wire_forms(|it| it.add_record(FORM, id));
         let gathering = async {
             let mut pieces = kv.range_stream(timed(request.clone(), deadline_ns)).await?;
             let mut whole = pb::RangeResponse::default();
@@ -48,6 +61,7 @@ impl Client {
         };
         match gathering.await {
             Err(status) if self.falls_back(&request, &status) => {
+                self.recorder.wire_forms(|it| it.remove_record(FORM, id));
                 kv.range(timed(request, deadline_ns)).await
             }
             result => result,

@@ -70,7 +70,9 @@ pub(super) fn txn(request: &TxnRequest) -> pb::TxnRequest {
 }
 
 /// Leaves out the operands of comparisons that the server must assume anyway.
-pub(super) fn omit_zero_operands(txn: &mut pb::TxnRequest) {
+///
+/// Returns whether there was one.
+pub(super) fn omit_zero_operands(txn: &mut pb::TxnRequest) -> bool {
     use pb::compare::TargetUnion::{CreateRevision, Lease, ModRevision, Value, Version};
     for compare in &mut txn.compare {
         compare.target_union.take_if(|operand| match operand {
@@ -80,6 +82,7 @@ pub(super) fn omit_zero_operands(txn: &mut pb::TxnRequest) {
             Value(value) => value.is_empty(),
         });
     }
+    txn.compare.iter().any(|it| it.target_union.is_none())
 }
 
 fn operation(operation: &RequestOp) -> pb::RequestOp {

@@ -38,6 +38,15 @@ pub(crate) enum Transport {
 }
 
 impl Transport {
+    /// Returns its name in a history, unless it is plain gRPC.
+    pub(super) fn name(self) -> Option<&'static str> {
+        match self {
+            Transport::Grpc => None,
+            Transport::Gzip | Transport::PartlyGzip => Some("gzip"),
+            Transport::Json(_) => Some("json"),
+        }
+    }
+
     pub(super) fn is_json(self) -> bool {
         matches!(self, Transport::Json(_))
     }

@@ -84,6 +84,7 @@ impl Client {
             listen;
         let (asks, asked) = mpsc::channel(REQUEST_QUEUE_LEN);
         let member = self.serving(member);
+        self.record_transport();
         let mut line = OpenStream {
             presented: self.present(member),
             on: WatchStream { process: self.process, member, stream: self.recorder.stream() },

@@ -47,7 +47,7 @@ use keys::KeyNames;
 use lease::Holder;
 #[cfg(madsim)]
 pub(crate) use lease::NO_SUCH_LEASE;
-pub use operation::{CallTimeout, LaneNumber, Operation, When};
+pub use operation::{CallTimeout, LaneNumber, Operation, RangeRpc, When};
 pub use record_replay::{Source, Watches, WorkloadRecorder, check};
 use values::ValueDraw;
 pub use watch::{ExtraWatcher, Start, Stop, WatchPlan, Watcher};
@@ -151,7 +151,15 @@ impl Generator {
             }
             self.previous = Some(Previous::new(aim, request.clone()));
         }
-        Operation { name, member: None, when: When::After(pause_ns), request, patience, aim }
+        Operation {
+            name,
+            member: None,
+            when: When::After(pause_ns),
+            request,
+            patience,
+            aim,
+            rpc: None,
+        }
     }
 
     /// Processes the response to one of this lane's operations, to continue a paginated list or to hold a lease.

@@ -4,6 +4,7 @@ use mettle_checker::history::Request;
 use mettle_scenarios::tape::{StepName, StepPurpose};
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
+use serde::{Deserialize, Serialize};
 
 /// Identifies a lane: one of a client's concurrent sequential processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +43,21 @@ pub struct Operation {
     pub patience: CallTimeout,
     /// The request's purpose, such as fetching a page or provoking a rejection.
     pub aim: StepPurpose,
+    /// The RPC that reads a range. By default the client chooses.
+    pub rpc: Option<RangeRpc>,
+}
+
+/// The RPCs that read a range. A recorded range names one under the key [`RangeRpc::KEY`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RangeRpc {
+    /// One response.
+    Range,
+    /// A stream of chunks.
+    RangeStream,
+}
+
+impl RangeRpc {
+    pub(crate) const KEY: &str = "rpc";
 }
 
 /// When a closed-loop client sends an operation.

@@ -11,7 +11,8 @@ use serde::Deserialize as _;
 
 use super::reference::{read, written};
 use super::{
-    CallTimeout, ClientView, Generator, LaneNumber, Operation, Own, WatchPlan, Watcher, When,
+    CallTimeout, ClientView, Generator, LaneNumber, Operation, Own, RangeRpc, WatchPlan, Watcher,
+    When,
 };
 
 /// Records the workload, if recording is enabled. Clones write to the same recording.
@@ -194,13 +195,17 @@ impl Source {
 
 fn operation(step: &Step, seen: &ClientView) -> Result<Operation, String> {
     let Step { deadline_ns, hurried, abandoned_ns, .. } = *step;
+    let mut request = step.request.clone();
+    let fields = request.as_object_mut().filter(|_| step.op == "range");
+    let rpc = fields.and_then(|it| it.remove(RangeRpc::KEY)).map(RangeRpc::deserialize);
     Ok(Operation {
         name: step.name,
         when: When::At(step.at_ns),
         member: Some(Member::of(step.member)),
-        request: read(&step.op, &step.request, seen)?,
+        request: read(&step.op, request, seen)?,
         patience: CallTimeout { deadline_ns, hurried, abandoned_ns },
         aim: step.aim,
+        rpc: rpc.transpose().map_err(|error| format!("`rpc`: {error}"))?,
     })
 }
 
@@ -295,6 +300,17 @@ mod tests {
         assert_eq!(tape.steps, [step("1.1", 1), step("2.1", 2), step("2.2", 3), step("1l1.1", 9)]);
         assert_eq!(tape.skipped, [SkippedStart { client: 2, at_ns: 8 }]);
         assert_eq!(check(&tape), Ok(()));
+    }
+
+    #[test]
+    fn a_range_may_name_its_rpc() {
+        let read = |rpc: &str| {
+            let request = serde_json::json!({ "key": "k", "rpc": rpc });
+            let step = Step { request, ..placeholder("1.1".parse().unwrap(), 0) };
+            operation(&step, &ClientView::default()).map(|it| it.rpc)
+        };
+        assert_eq!(read("RangeStream"), Ok(Some(RangeRpc::RangeStream)));
+        assert!(read("Stream").unwrap_err().contains("expected `Range` or `RangeStream`"));
     }
 
     #[test]

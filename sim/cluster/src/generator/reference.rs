@@ -33,8 +33,7 @@ pub(super) fn written(request: &Request, seen: &ClientView) -> (String, Value) {
 }
 
 /// Rebuilds a request from its recorded form, resolving references against what the client has seen.
-pub(super) fn read(op: &str, content: &Value, seen: &ClientView) -> Result<Request, String> {
-    let mut content = content.clone();
+pub(super) fn read(op: &str, mut content: Value, seen: &ClientView) -> Result<Request, String> {
     visit(&mut content, seen, &mut |part, value| {
         if value.is_object()
             && let Ok(reference) = Reference::deserialize(&*value)
@@ -196,7 +195,7 @@ mod tests {
             );
             let words = ["after", "newest", "compacted", "last_seen", "long"];
             references += words.iter().filter(|it| text.contains(&format!("{{\"{it}\":"))).count();
-            assert_eq!(read(&op, &content, &seen), Ok(operation.request));
+            assert_eq!(read(&op, content, &seen), Ok(operation.request));
             let revision = ordinal as i64 * 3;
             seen.hear(step(ordinal), &answer(&format!("k{:04}", ordinal % 20), revision));
             seen.hear_compacted(revision / 3);
@@ -220,16 +219,17 @@ mod tests {
         let mut seen = ClientView::default();
         seen.hear(step(4), &answer("k", 7));
         seen.hear(step(9), &answer("k", 12));
-        let Ok(Request::Range(past)) = read(&past.0, &past.1, &seen) else { panic!("{past:?}") };
+        let Ok(Request::Range(past)) = read(&past.0, past.1.clone(), &seen) else {
+            panic!("{past:?}")
+        };
         assert_eq!(past.revision, 9, "expected the revision of step 4, plus 2");
-        let Ok(Request::Txn(txn)) = read(&unchanged.0, &unchanged.1, &seen) else { panic!() };
+        let Ok(Request::Txn(txn)) = read(&unchanged.0, unchanged.1, &seen) else { panic!() };
         assert_eq!(txn.compare[0].operand, Operand::ModRevision(12));
     }
 
     #[test]
     fn invalid_recorded_requests_are_rejected() {
-        let read =
-            |op, text| read(op, &serde_json::from_str(text).unwrap(), &ClientView::default());
+        let read = |op, text| read(op, serde_json::from_str(text).unwrap(), &ClientView::default());
         assert!(read("put", r#"{"key":"k","value":{"long":["1.1.1:",".",9]}}"#).is_ok());
         for (op, text) in [
             ("get", "{}"),

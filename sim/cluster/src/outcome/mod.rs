@@ -59,6 +59,8 @@ pub struct Outcome {
     pub resets: Vec<mettle_checker::epochs::Reset>,
     /// What the clients saw, if the run tests access control.
     pub access: mettle_checker::access::AccessHistory,
+    /// The RPCs and transports of the requests.
+    pub sent: mettle_checker::context::WireForms,
     /// Workload counters, keyed by their names in a scenario's `[floor]` table.
     pub traffic: BTreeMap<String, u64>,
     /// The violations detected during the run.

@@ -21,4 +21,5 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
     outcome.calls = recorder.calls();
     outcome.records = recorder.take();
     outcome.access = recorder.access(std::mem::take);
+    outcome.sent = recorder.wire_forms(std::mem::take);
 }

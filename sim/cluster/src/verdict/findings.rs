@@ -187,6 +187,20 @@ fn history(judgement: &Report, records: &[Record]) -> (Vec<Finding>, Vec<Finding
     (broken, inconclusive)
 }
 
+/// Returns the named violations of a history. `times` dates those that have no record as evidence.
+pub(super) fn of_history(
+    report: &Report,
+    records: &[Record],
+    times: &BTreeMap<&str, u64>,
+) -> Vec<Finding> {
+    let (mut broken, _) = history(report, records);
+    for finding in &mut broken {
+        name(finding);
+        finding.at_ns = finding.at_ns.or(times.get(&*finding.checker).copied());
+    }
+    broken
+}
+
 /// Returns the violations detected during the run, including unexplained exits and panics.
 fn observed(outcome: &Outcome) -> Vec<Finding> {
     let mut findings = Vec::new();

@@ -4,6 +4,7 @@ mod availability;
 mod coverage;
 mod findings;
 pub mod invariant;
+mod known;
 pub(crate) mod report_dir;
 pub mod responses;
 
@@ -16,6 +17,7 @@ use mettle_observe::model::{Impairment, Model};
 use mettle_reports::verdict::{Finding, TimelineEvent, Verdict};
 use mettle_scenarios::checks;
 use mettle_spec::RunSpec;
+use mettle_sweep::known::Known;
 
 use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
@@ -34,6 +36,8 @@ pub(crate) struct Finished<'a> {
     pub(crate) ledger: &'a FaultLedger,
     /// `None` for an external cluster, whose faults and settings are unknown.
     pub(crate) context: Option<&'a Context>,
+    /// The failures that do not fail the run.
+    pub(crate) known: Option<&'a Known>,
 }
 
 /// Returns what the history checks must know from the cluster model, unless others operate the cluster.
@@ -68,6 +72,7 @@ pub(crate) fn context(
     context.quota_from_ns = context.quota_periods_ns.first().map(|it| it.start);
     context.corrupt_from_ns = context.corrupt_periods_ns.first().map(|it| it.start);
     context.releases = Versions::with(model, |it| it.by_member.clone());
+    context.sent.clone_from(&outcome.sent);
     context.epochs = model.epochs();
     context.marker_prefix = model.marker_prefix().map(Into::into);
     context.resets.clone_from(&outcome.resets);
@@ -82,7 +87,7 @@ pub(crate) fn check(
     run: Finished<'_>,
     steps: u64,
 ) -> Result<(Verdict, Vec<(i64, u64)>), HarnessError> {
-    let Finished { spec, target, outcome, history, ledger, context } = run;
+    let Finished { spec, target, outcome, history, ledger, context, known } = run;
     let availability =
         context.map(|_| availability::service_of(spec, target, outcome, history, ledger.model()));
     let exempt_permille = availability.as_ref().map(|it| it.exempt_permille);
@@ -92,12 +97,13 @@ pub(crate) fn check(
         || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
     let most = if is_broken { STEPS_WHEN_BROKEN } else { u64::MAX };
     let options = Options { steps: steps.min(most), ..Options::default() };
-    let (examined, broken_at_ns) = match context {
-        Some(context) => context.check(history, &options),
-        None => (
-            mettle_checker::examine(history, &Options { cluster: unknown_cluster(), ..options }),
-            BTreeMap::new(),
-        ),
+    let (examined, broken_at_ns) = if let Some(context) = context {
+        context.check(history, &options)
+    } else {
+        let options = Options { cluster: unknown_cluster(), ..options };
+        let mut examined = mettle_checker::examine(history, &options);
+        outcome.sent.explain(&mut examined.report, &history.records);
+        (examined, BTreeMap::new())
     };
     coverage::note_skipped(run, &examined.skipped);
     let judged = findings::CheckResults {
@@ -113,6 +119,9 @@ pub(crate) fn check(
     let mut verdict = findings::verdict(spec, outcome, &judged)?;
     for finding in &mut verdict.findings {
         finding.at_ns = finding.at_ns.or(broken_at_ns.get(&*finding.checker).copied());
+    }
+    if let Some(known) = known {
+        known::apply(known, run, &options, &mut verdict);
     }
     if let Some(first) = verdict.findings.first() {
         verdict.course = course(run, first);

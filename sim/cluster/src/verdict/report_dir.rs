@@ -8,6 +8,7 @@ use mettle_reports::commands::Commands;
 use mettle_reports::html;
 use mettle_reports::timeline::{Stop, Timeline};
 use mettle_reports::verdict::Verdict;
+use mettle_sweep::known;
 
 use crate::error::HarnessError;
 use crate::outcome::Outcome;
@@ -22,7 +23,7 @@ pub(crate) fn write(
     verdict: &Verdict,
     commands: &Commands,
 ) -> Result<(), HarnessError> {
-    let super::Finished { spec, target, outcome, history, ledger, context } = run;
+    let super::Finished { spec, target, outcome, history, ledger, context, known } = run;
     let wrong = |path: &Path, cause| HarnessError::ReportUnwritten { path: path.to_owned(), cause };
     std::fs::create_dir_all(folder).map_err(|why| wrong(folder, why))?;
     let file = |name: &str, fill: &dyn Fn(&mut BufWriter<File>) -> io::Result<()>| {
@@ -47,6 +48,10 @@ pub(crate) fn write(
         }
         // An earlier report in this directory may have one.
         None => drop(std::fs::remove_file(folder.join(Manifest::FILE))),
+    }
+    match known {
+        Some(list) => file(known::FILE, &|out| out.write_all(list.text().as_bytes()))?,
+        None => drop(std::fs::remove_file(folder.join(known::FILE))),
     }
     file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
     let transcript = Transcript::of(ledger.model());

@@ -25,7 +25,7 @@ use crate::client::Client;
 use crate::client::recorder::{CallResult, Count};
 use crate::context::RunContext;
 use crate::context::script::Miss;
-use crate::generator::{ClientView, Generator, LaneNumber, Operation, Own, Source, When};
+use crate::generator::{ClientView, Generator, LaneNumber, Operation, Own, RangeRpc, Source, When};
 
 pub(super) const WORKLOAD: Workload =
     Workload { is_requested: |run| run.spec.traffic.clients > 0, start };
@@ -183,7 +183,7 @@ impl Lanes {
 
 impl Lane {
     async fn run_closed_loop(mut self) {
-        while let Some((operation, at_ns, step)) = self.next(None) {
+        while let Some((mut operation, at_ns, step)) = self.next(None) {
             if let Some(step) = &step {
                 self.group.run.workload_recorder.planned(step, self.group.shared().member);
             }
@@ -191,7 +191,7 @@ impl Lane {
             let (run, entity) = (&self.group.run, self.name.entity());
             let stream = || run.environment.streams.open("racing", entity, operation.name.ordinal);
             racing::hold(run, &self.client, stream).await;
-            let member = self.record(&operation, step);
+            let member = self.record(&mut operation, step);
             if self.group.over() {
                 return;
             }
@@ -205,8 +205,8 @@ impl Lane {
         free: Arc<Mutex<BTreeSet<u16>>>,
     ) {
         while let Some(at_ns) = schedule.recv().await {
-            let Some((operation, _, step)) = self.next(Some(at_ns)) else { return };
-            let member = self.record(&operation, step);
+            let Some((mut operation, _, step)) = self.next(Some(at_ns)) else { return };
+            let member = self.record(&mut operation, step);
             self.call(operation, member).await;
             free.lock().expect("no holder panics").insert(self.name.lane);
         }
@@ -238,8 +238,12 @@ impl Lane {
         Some((operation, at_ns, step))
     }
 
-    /// Chooses the member to call, and records `step` with it.
-    fn record(&self, operation: &Operation, step: Option<Step>) -> Member {
+    /// Chooses the member and the RPC to call, and records `step` with them.
+    fn record(&self, operation: &mut Operation, mut step: Option<Step>) -> Member {
+        operation.rpc = operation.rpc.or_else(|| self.client.next_rpc(&operation.request));
+        if let Some((step, rpc)) = step.as_mut().zip(operation.rpc) {
+            step.request[RangeRpc::KEY] = serde_json::json!(rpc);
+        }
         let member = operation.member.unwrap_or_else(|| self.group.shared().member);
         self.group.run.workload_recorder.called(step, member);
         member
@@ -252,7 +256,7 @@ impl Lane {
         self.group.run.model().begin_operation(operation.name);
         let name = operation.name;
         self.group.run.note_redirection(format_args!("operation {name}"), &self.client, member);
-        let called = self.client.call_for(member, request.clone(), *patience).await;
+        let called = self.client.call_for(member, request.clone(), *patience, operation.rpc).await;
         let run = &self.group.run;
         operation_counts::count(&run.recorder, run.now_ns(), &operation, &called);
         let own_doing = patience.hurried || patience.abandoned_ns.is_some();

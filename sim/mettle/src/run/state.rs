@@ -9,6 +9,7 @@ use mettle_reports::timeline::{Leadership, Timeline};
 use mettle_reports::verdict::Finding;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::Trigger;
+use mettle_sweep::known::Match;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
 
@@ -22,6 +23,7 @@ use super::published::Published;
 use super::serving::Serving;
 use super::sites::Sites;
 use super::triggers::Trap;
+use crate::known;
 use crate::node::Harness;
 use crate::rules::violation;
 use crate::stacks::Stacks;
@@ -35,6 +37,8 @@ pub(crate) struct State {
     pub(crate) crashes: CrashLog,
     /// The first finding ends the run.
     pub(crate) findings: Vec<Finding>,
+    /// The known failures, which do not end the run.
+    pub(crate) known: Vec<Match>,
     /// How the test has used the API wrongly. The run then has no verdict.
     pub(crate) misuse: Option<String>,
     /// When the traffic began (ns), or `None` during the setup.
@@ -131,9 +135,12 @@ impl Run {
         is_waived
     }
 
-    /// Ends the run with a finding, unless the test allows it or the run has one already. Returns whether it does.
+    /// Ends the run with a finding, unless the test allows or knows it, or the run has one already. Returns whether it
+    /// does.
     pub(super) fn report(&self, state: &mut State, finding: Finding) -> bool {
-        let ends_run = !self.waives(state, &finding.checker) && state.findings.is_empty();
+        let ends_run = !self.waives(state, &finding.checker)
+            && state.findings.is_empty()
+            && !known::counts(&self.system.rules, &self.plan, state, &finding);
         if ends_run {
             state.findings.push(finding);
             self.world.notify();

@@ -122,6 +122,7 @@ impl Sim {
             site,
             source: Source::default(),
             saved_plan: None,
+            known: None,
             file_system: None,
             options: Options::new(),
             search: Search::default(),
@@ -291,6 +292,12 @@ impl Sim {
     /// Lets `converge` pass although some nodes neither listen nor reply to clients, as a passive standby does.
     pub fn allow_standbys(mut self) -> Sim {
         self.0.system.rules.allows_standbys = true;
+        self
+    }
+
+    /// Counts the failures that this TOML file lists, instead of failing. `docs/known-failures.md` has its format.
+    pub fn known(mut self, path: impl Into<PathBuf>) -> Sim {
+        self.0.known = Some(path.into());
         self
     }
 

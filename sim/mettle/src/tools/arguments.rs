@@ -65,7 +65,10 @@ pub(super) fn grammar() -> Command {
             "replay",
             "Run a report's plan again, and compare the result with the recorded one",
         )
-        .args([check, flag("before-violation", "Print the last events before the violation")]),
+        .args([
+            check.clone(),
+            flag("before-violation", "Print the last events before the violation"),
+        ]),
         command("shrink", "Find the smallest run that fails in the same way").args(&limited),
         command("why", "Find when the failure became inevitable, and which faults caused it")
             .args(&limited),
@@ -75,6 +78,11 @@ pub(super) fn grammar() -> Command {
             "Save a report's plan to a small file, which a test can run with `.plan(FILE)`",
         )
         .arg(path("FILE", "A new file, such as tests/plans/lost-write.json").required(true)),
+        command(
+            "known",
+            "Print a draft of the entry that makes the failure a known one, for `.known(FILE)`",
+        )
+        .arg(check),
         sweep(),
     ];
     let about =
@@ -117,6 +125,8 @@ fn sweep() -> Command {
             .value_parser(value_parser!(u64)),
         option("crash-points", "N", "Also try up to this many crash points of each seed")
             .value_parser(value_parser!(usize)),
+        option("known", "FILE", "Count the failures that this file lists, instead of failing")
+            .value_parser(value_parser!(PathBuf)),
         flag("twice", "Run each seed twice, and fail if the runs differ"),
         flag(
             "keep-going",

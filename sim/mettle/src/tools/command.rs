@@ -17,7 +17,7 @@ use super::runner::Runner;
 use super::{Problem, Test, printable_lines, say};
 use crate::job::Judged;
 use crate::rules::Rules;
-use crate::{FileSystem, planner, saved};
+use crate::{FileSystem, known, planner, saved};
 
 fn parse(arguments: Vec<OsString>) -> Result<Arguments, u8> {
     Arguments::parse(arguments).map_err(|error| {
@@ -92,8 +92,17 @@ impl Runner {
                 let file: PathBuf = arguments.get("FILE").expect("the file is required");
                 Ok((self.save(report, &program::resolve(&file))?, Status::Pass))
             }
+            "known" => {
+                let (_, verdict) = self.read(report)?;
+                let found = wanted(&verdict, check().as_deref())?;
+                Ok((mettle_sweep::known::draft(report, &verdict, found), Status::Pass))
+            }
             "sweep" => {
                 let (rules, search) = (&mut self.test.system.rules, &mut self.test.search);
+                if let Some(file) = arguments.get::<PathBuf>("known") {
+                    rules.known =
+                        Some(known::load(&program::resolve(&file)).map_err(Problem::Error)?);
+                }
                 rules.file_system = arguments.get("file-system").unwrap_or(rules.file_system);
                 (search.seeds, search.time_limit) =
                     (arguments.get("seeds"), arguments.time_limit());

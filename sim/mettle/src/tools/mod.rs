@@ -61,6 +61,8 @@ pub(crate) struct Test {
     pub(crate) source: Source,
     /// The plan that replaces the source.
     pub(crate) saved_plan: Option<PathBuf>,
+    /// The list of known failures.
+    pub(crate) known: Option<PathBuf>,
     /// The profile, if the test names one.
     pub(crate) file_system: Option<FileSystem>,
     pub(crate) options: Options,

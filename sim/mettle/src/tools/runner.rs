@@ -11,6 +11,7 @@ use mettle_sweep::child::{self, Forward};
 
 use super::{Problem, Test, say};
 use crate::job::{self, CHILD, Job, Judged, MARKER};
+use crate::known;
 use crate::{saved, scenario};
 
 /// How much of a crashed child's standard error is shown, in characters.
@@ -63,6 +64,8 @@ impl Runner {
             test.system.rules.buggify_ns = test.system.rules.buggify_ns.min(scenario.duration_ns);
             Plans::Drawn(Box::new(scenario))
         };
+        test.system.rules.known =
+            test.known.as_deref().map(known::load).transpose().map_err(Problem::Error)?;
         test.system.rules.file_system = test.file_system.unwrap_or(test.system.rules.file_system);
         Ok(Runner {
             test,

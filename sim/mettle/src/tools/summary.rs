@@ -5,7 +5,9 @@ use std::fmt;
 
 use mettle_checker::display::count;
 use mettle_probes::hook::{Kind, Site, sites};
-use mettle_reports::verdict::{NOT_CHECKED, Verdict};
+use mettle_reports::sweep::KnownRuns;
+use mettle_reports::verdict::{NOT_CHECKED, Status, Verdict};
+use mettle_sweep::known;
 
 use super::{Problem, Test};
 use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
@@ -63,6 +65,7 @@ pub struct Summary {
     fired: BTreeMap<String, u64>,
     /// How often each excuse was used.
     excuses: BTreeMap<String, u64>,
+    known: KnownRuns,
     unreached: BTreeSet<Site>,
     published: BTreeSet<String>,
     ignored_keys: Vec<String>,
@@ -114,7 +117,9 @@ impl Summary {
         for (name, uses) in mettle_excuses::counted(&verdict.seen) {
             *self.excuses.entry(name.to_owned()).or_default() += uses;
         }
-        for note in &verdict.notes {
+        known::tally(&mut self.known, verdict, "");
+        // A note that is a violation is that of a known failure.
+        for note in verdict.notes.iter().filter(|it| it.verdict == Status::Unknown) {
             *self.notes.entry((note.checker == NOT_CHECKED, note.reason.clone())).or_default() += 1;
         }
         for fault in &verdict.faults {
@@ -200,6 +205,7 @@ impl fmt::Display for Summary {
         if let Some(excuses) = mettle_excuses::listed(&self.excuses) {
             write!(f, "; excused: {excuses}")?;
         }
+        self.known.lines().iter().try_for_each(|line| write!(f, "; {line}"))?;
         if !self.ignored_keys.is_empty() {
             write!(f, "; ignored scenario keys: {}", self.ignored_keys.join(", "))?;
         }

@@ -87,3 +87,17 @@ fn damage_explains_only_an_exit_that_reports_it() {
     uses(with_fault("'bit_rot'", 1), "exit_damage");
     fails(with_fault("'bit_rot'", 3), "no_exit", &["m3 exited: the lease has expired"]);
 }
+
+#[test]
+fn a_known_exit_is_counted_and_any_other_still_fails() {
+    let list = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("known-exit.toml");
+    if !list.exists() {
+        let entry = "name = 'lease'\ndiagnosis = 'd'\nreleases = ['1.0.0..']";
+        let signature = "check = 'no_exit'\nmessage = '*the lease has expired*'";
+        fs::write(&list, format!("[[failure]]\n{entry}\n[[failure.signature]]\n{signature}"))
+            .unwrap();
+    }
+    let with_list = |node| with_fault("'sync_error'", node).known(&list);
+    uses(with_list(3), "runs with a known failure: lease");
+    fails(with_list(5), "no_exit", &["m5 exited"]);
+}

@@ -15,9 +15,9 @@ use mettle_scenarios::tape::Step;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use super::part::{
-    BackgroundTraffic, Clients, FaultTimes, Faults, Gaps, LateSteps, Settings, Skipped, Steps,
-    UnfiredFaults, UnpinnedFaults, Watches, defaults, fault_ids, history_end_ns, idle, is_late,
-    recent, shown_by, sparse, until, without,
+    BackgroundTraffic, Clients, FaultTimes, Faults, Gaps, LateSteps, RequestOptions, Settings,
+    Skipped, Steps, UnfiredFaults, UnpinnedFaults, Watches, defaults, fault_ids, history_end_ns,
+    idle, is_late, recent, shown_by, sparse, until, without,
 };
 use super::search::{Number, Part, Search, Smallest, Stop};
 
@@ -228,6 +228,9 @@ fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(
             search.lower(number)?;
         }
         search.thin(&settings, most)?;
+        if Steps.count(&search.smallest) <= READABLE_STEPS {
+            search.thin(&RequestOptions, most)?;
+        }
         if search.smallest.plan.tape.is_none() {
             search.lower(KEYS)?;
         }

@@ -10,6 +10,7 @@ use mettle_reports::html::PageAddition;
 use mettle_reports::verdict::{Bucket, Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, written};
+use mettle_sweep::Circumstances;
 use serde::Serialize;
 
 use super::super::report_dir::{absolute, add_to_page, folder_of, page_at, relative_path};
@@ -66,6 +67,8 @@ pub(crate) struct Shrunk {
     /// The output directory, which holds the smallest plan and its report.
     pub(in crate::command) report: String,
     pub(in crate::command) repro: String,
+    #[serde(flatten)]
+    pub(in crate::command) needs: Circumstances,
     /// The check whose failure was preserved.
     #[serde(skip)]
     pub(super) checker: String,
@@ -149,14 +152,7 @@ impl Ending<'_> {
         }
         row(&mut page, "report", &page_at(folder, &found.checker));
         row(&mut story, "report", &page_at(folder, &found.checker));
-        if runs.undecided > 0 {
-            let some = super::super::sweep::count(runs.undecided, "candidate");
-            let text = format!("{some} could not be checked, so a smaller run may fail too");
-            row(&mut page, "warning", &text);
-        }
-        if let Some(error) = &runs.failed {
-            row(&mut page, "warning", &format!("a candidate ended without a verdict: {error}"));
-        }
+        warn_of_candidates(&mut page, runs);
         if let Some(stop) = self.stopped {
             let _ = write!(page, "\n  {stop}; rerun the command to resume");
         }
@@ -166,6 +162,7 @@ impl Ending<'_> {
             left: PlanSize::of(&self.smallest),
             report: folder.display().to_string(),
             repro: repro.clone(),
+            needs: Circumstances::of(folder, &verdict, found),
             checker: found.checker.clone(),
             before: PlanSize::of(self.begin),
             faults: mettle_plans::shrink::fault_ids(&self.smallest.plan),
@@ -281,6 +278,17 @@ fn head(verdict: &Verdict, found: &Finding) -> String {
     }
     head.push('\n');
     head
+}
+
+fn warn_of_candidates(page: &mut String, runs: &Runs) {
+    if runs.undecided > 0 {
+        let some = super::super::sweep::count(runs.undecided, "candidate");
+        let text = format!("{some} could not be checked, so a smaller run may fail too");
+        row(page, "warning", &text);
+    }
+    if let Some(error) = &runs.failed {
+        row(page, "warning", &format!("a candidate ended without a verdict: {error}"));
+    }
 }
 
 fn row(page: &mut String, name: &str, value: &str) {

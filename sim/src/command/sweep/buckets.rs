@@ -1,6 +1,7 @@
 //! Groups a sweep's failures into buckets of likely duplicates, with one example each.
 //!
-//! A bucket's key is the failed check, its message without run-specific details, and the kinds of fault in the plan.
+//! A bucket's key is the failed check, its message without run-specific details, the kinds of fault in the plan, and the
+//! shape of the request that went wrong.
 //! The example is the failure with the lowest seed, so it does not depend on parallelism. Only the example keeps its
 //! report, so that many failures do not fill the disk.
 //!
@@ -14,7 +15,7 @@ use std::path::Path;
 use mettle_reports::sweep;
 use mettle_reports::verdict::{Bucket, Finding};
 use mettle_scenarios::checks::id;
-use mettle_sweep::RunRecord;
+use mettle_sweep::{Outcome, RunRecord};
 use serde::Serialize;
 
 use super::super::report_dir::page_at;
@@ -37,12 +38,29 @@ pub(super) struct Kind {
     pub(super) bucket: Bucket,
     /// The kinds of fault in the plan.
     pub(super) faults: Vec<String>,
+    /// The tags of the request that went wrong.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    request: Vec<String>,
+    /// The directed tests that ran.
+    #[serde(skip)]
+    tests: Vec<String>,
 }
 
 impl Kind {
     /// Returns the bucket key for a run and its finding.
     pub(super) fn of(ended: &RunRecord, finding: &Finding) -> Kind {
-        Kind { bucket: finding.bucket(), faults: ended.faults.clone() }
+        let tests = match &ended.judged {
+            Outcome::Verdict(verdict) => verdict.directed_tests.clone(),
+            Outcome::Error(_) => Vec::new(),
+        };
+        let (faults, request) = (ended.faults.clone(), ended.request.clone());
+        Kind { bucket: finding.bucket(), faults, request, tests }
+    }
+
+    /// Returns whether two buckets share their limit of reports. Another RPC may have a bug of its own.
+    fn is_like(&self, other: &Kind) -> bool {
+        let is_streamed = |kind: &Kind| kind.request.iter().any(|it| it == "RangeStream");
+        self.bucket == other.bucket && is_streamed(self) == is_streamed(other)
     }
 }
 
@@ -134,7 +152,7 @@ impl Buckets {
         if self.reported.contains(kind) {
             return true;
         }
-        let alike = self.reported.iter().filter(|other| other.bucket == kind.bucket).count();
+        let alike = self.reported.iter().filter(|other| kind.is_like(other)).count();
         let has_slot = alike < REPORTS_PER_MESSAGE && self.reported.len() < REPORTS_MAX;
         if has_slot {
             self.reported.push(kind.clone());
@@ -221,7 +239,11 @@ impl Group {
         let Failure { verdict, seed, reason, repro, report, .. } = &self.first;
         let mut failure = sweep::Failure::new(verdict, &self.kind.bucket, *seed, reason, repro);
         (failure.count, failure.report) = (self.count, report.clone());
+        failure.request.clone_from(&self.kind.request);
+        failure.actions = [&self.kind.faults[..], &self.kind.tests].concat();
         if let Some(ShrinkOutcome::Run(it)) = &self.shrunk {
+            (failure.request, failure.actions) =
+                (it.needs.request.clone(), it.needs.actions.clone());
             failure.small = Some(sweep::Shrunk::new(
                 it.left.faults as usize,
                 it.left.operations as usize,

@@ -100,7 +100,7 @@ pub(in super::super) fn hash_of(path: &Path) -> Result<String, HarnessError> {
     Ok(hash(text.map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?.as_bytes()))
 }
 
-/// Returns the hash of the running binary, and of the executables that it tests.
+/// Returns the hash of the running binary, the executables that it tests, and their known failures.
 pub(in super::super) fn hash_of_build(program: Program) -> Result<String, HarnessError> {
     let bytes = std::fs::read(crate::parent::current_binary()?);
     let mut bytes = bytes.map_err(|cause| HarnessError::NoProgram { cause })?;
@@ -113,6 +113,7 @@ pub(in super::super) fn hash_of_build(program: Program) -> Result<String, Harnes
             );
         }
     }
+    bytes.extend(program.known.iter().flat_map(|(_, list)| list.text().bytes()));
     Ok(hash(&bytes))
 }
 

@@ -78,8 +78,13 @@ fn render(tally: &Tally, summary: &Summary, text: &str, directory: &Path) -> Str
         _ => "error",
     };
     let sections = format!(
-        "{}{}<section><h2>Summary</h2><pre><code>{}</code></pre></section>\n",
-        page::sections(&failures, &summary.coverage),
+        "{}{}{}{}<section><h2>Summary</h2><pre><code>{}</code></pre></section>\n",
+        page::group_section(
+            "Failures",
+            sweep::groups(&failures).into_iter().map(|it| (it, String::new()))
+        ),
+        page::known_section(&summary.known),
+        page::coverage_sections(&summary.coverage),
         tally.unreached().section(),
         xml(text)
     );

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
-use mettle_sweep::{Outcome, RunRecord};
+use mettle_sweep::{Circumstances, Outcome, RunRecord};
 
 use crate::error::HarnessError;
 use crate::parent::RunEnd;
@@ -27,7 +27,14 @@ pub(super) fn record(repro: String, plan: &Plan, report: &Path, ends: Vec<RunEnd
         plan.faults.iter().map(|fault| fault.fault.word().to_owned()).collect();
     faults.sort_unstable();
     faults.dedup();
+    let request = match &judged {
+        Outcome::Verdict(verdict) if reported && let Some(first) = verdict.findings.first() => {
+            Circumstances::of(report, verdict, first).request
+        }
+        _ => Vec::new(),
+    };
     RunRecord {
+        request,
         scenario: plan.scenario.clone(),
         seed: plan.seed,
         faults,

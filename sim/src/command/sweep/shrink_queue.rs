@@ -176,6 +176,7 @@ mod tests {
             scenario: "x".to_owned(),
             seed,
             faults: vec![fault.to_owned()],
+            request: Vec::new(),
             judged: Outcome::Verdict(serde_json::from_value(verdict).unwrap()),
             cpu_seconds: 0.1,
             peak_mb: 1.5,

@@ -8,10 +8,10 @@ use std::path::PathBuf;
 
 use mettle_checker::build::Build;
 use mettle_kinds::Requirement;
-use mettle_reports::sweep::Coverage;
+use mettle_reports::sweep::{Coverage, KnownRuns};
 use mettle_reports::verdict::{FaultCount, Status, Verdict};
 use mettle_scenarios::fault;
-use mettle_sweep::{Junit, Outcome, RunRecord};
+use mettle_sweep::{Junit, Outcome, RunRecord, known};
 
 use super::buckets::{Buckets, Kind, Placement, ShrinkOutcome};
 use super::coverage::{EVERYTHING, Pairs, Unreached};
@@ -54,6 +54,7 @@ pub(super) struct Tally {
     seen: BTreeMap<String, u64>,
     buckets: Buckets,
     coverage: Coverage,
+    known: KnownRuns,
     /// Per-run results, collected only with `--junit`.
     junit: Option<Junit>,
 }
@@ -103,7 +104,10 @@ impl Tally {
         self.cpu_seconds += ended.cpu_seconds;
         self.peak_mb = self.peak_mb.max(ended.peak_mb);
         match &ended.judged {
-            Outcome::Verdict(verdict) => self.count(verdict),
+            Outcome::Verdict(verdict) => {
+                self.count(verdict);
+                known::tally(&mut self.known, verdict, &ended.repro);
+            }
             Outcome::Error(_) => self.errors += 1,
         }
         if let Some(junit) = &mut self.junit {
@@ -266,6 +270,7 @@ impl Tally {
             sent_operations: self.sent_operations,
             failures: self.buckets.failures().to_vec(),
             buckets: self.buckets.groups(),
+            known: self.known.clone(),
             peak_mb: self.peak_mb,
             faults: self.faults.values().cloned().collect(),
             faults_without_effect: self.without_effect(),

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mettle_checker::access::AccessHistory;
+use mettle_checker::context::WireForms;
 use mettle_checker::history::{
     OnStream, Outcome, Record, Request, Response, RpcError, WatchResponse, outcome_of,
 };
@@ -57,6 +58,7 @@ struct State {
     in_flight: u64,
     breaches: Vec<Breach>,
     access: AccessHistory,
+    wire_forms: WireForms,
     cases: BTreeMap<&'static str, u64>,
     listener: Listener,
     /// The processes whose member is chosen by a proxy or a library.
@@ -161,6 +163,7 @@ impl Recorder {
     pub(crate) fn cache_process(&self, host: ClientNumber) -> u64 {
         let process = self.indirect_process();
         self.cache_hosts.lock().expect("no holder panics").insert(process, host);
+        self.wire_forms(|it| it.add_process("cache", process));
         process
     }
 
@@ -184,7 +187,6 @@ impl Recorder {
     }
 
     /// Returns the id of the next record.
-    #[cfg(madsim)]
     pub(crate) fn next_id(&self) -> u64 {
         self.state().records.len() as u64
     }
@@ -371,6 +373,11 @@ impl Recorder {
     /// Gives `with` the policy changes, authorizations and lock holders of the current epoch.
     pub fn access<T>(&self, with: impl FnOnce(&mut AccessHistory) -> T) -> T {
         with(&mut self.state().access)
+    }
+
+    /// Gives `with` the RPCs and transports of the requests so far.
+    pub(crate) fn wire_forms<T>(&self, with: impl FnOnce(&mut WireForms) -> T) -> T {
+        with(&mut self.state().wire_forms)
     }
 
     /// Increments a workload counter.

@@ -16,6 +16,7 @@ use mettle_checker::history::{History, Origin};
 use mettle_reports::commands::Commands;
 use mettle_scenarios::Plan;
 use mettle_spec::RunSpec;
+use mettle_sweep::known::Known;
 use mettle_world::stream::Fork;
 use mettle_world::trace::{InspectOptions, Keep, Trace};
 
@@ -55,6 +56,9 @@ pub struct RunArgs {
     /// Abort the run after this many wall-clock seconds
     #[arg(long)]
     seconds: Option<u64>,
+    /// The known failures, as the text of their list
+    #[arg(long, value_parser = |text: &str| Known::parse(text, |_| true), allow_hyphen_values = true)]
+    known: Option<Known>,
 }
 
 /// Parses an argument in JSON.
@@ -137,8 +141,9 @@ fn run_and_check(
         }
     }
     let context = verdict::context(spec, &outcome, &history.records, ledger.model(), target);
-    let (context, ledger) = (context.as_ref(), &ledger);
-    let run = Finished { spec, target, outcome: &outcome, history: &history, ledger, context };
+    let (context, ledger, known) = (context.as_ref(), &ledger, args.known.as_ref());
+    let run =
+        Finished { spec, target, outcome: &outcome, history: &history, ledger, context, known };
     let (verdict, placed) = verdict::check(run, args.steps)?;
 
     let unwritten = args.report.as_ref().and_then(|report| {

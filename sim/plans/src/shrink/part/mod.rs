@@ -1,7 +1,8 @@
-//! The removable elements of a plan: faults, operations, watches, late steps, settings and idle time.
+//! The removable elements of a plan: faults, operations, their options, watches, late steps, settings and idle time.
 
 mod faults;
 mod late_steps;
+mod options;
 mod settings;
 mod time;
 mod workload;
@@ -9,6 +10,7 @@ mod workload;
 pub(super) use faults::{Faults, UnfiredFaults, UnpinnedFaults};
 pub use faults::{fault_ids, without};
 pub(super) use late_steps::{LateSteps, history_end_ns, idle, is_late};
+pub(super) use options::RequestOptions;
 pub use settings::defaults;
 pub(super) use settings::{BackgroundTraffic, Settings};
 pub use time::until;

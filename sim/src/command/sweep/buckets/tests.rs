@@ -10,6 +10,7 @@ fn failed(seed: u64, reason: &str, fault: &str) -> RunRecord {
         scenario: "test/x".to_owned(),
         seed,
         faults: vec![fault.to_owned()],
+        request: Vec::new(),
         judged: Outcome::Error(reason.to_owned()),
         cpu_seconds: 0.1,
         peak_mb: 1.5,

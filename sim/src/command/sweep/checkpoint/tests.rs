@@ -16,6 +16,7 @@ fn ended(seed: u64) -> RunRecord {
         scenario: "test/x".to_owned(),
         seed,
         faults: Vec::new(),
+        request: Vec::new(),
         judged: Outcome::Error("stuck".to_owned()),
         cpu_seconds: 0.1,
         peak_mb: 1.5,

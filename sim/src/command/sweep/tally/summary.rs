@@ -1,13 +1,13 @@
 //! The final summary of a sweep, as JSON and as text.
 //!
-//! `--json` prints the fields of [`Summary`], and two more: `groups`, the failures by check and kind of violation, and
+//! `--json` prints the fields of [`Summary`], and two more: `groups`, the failures by signature, and
 //! `page`, the path of the page. `coverage.matrix` is indexed as in `["auth"]["disk faults"]["watches"]`, with `any`
 //! for all features or faults.
 
 use std::collections::BTreeMap;
 
 use mettle_checker::build::Build;
-use mettle_reports::sweep::Coverage;
+use mettle_reports::sweep::{Coverage, KnownRuns};
 use mettle_reports::verdict::FaultCount;
 use serde::Serialize;
 
@@ -44,6 +44,8 @@ pub(in super::super) struct Summary {
     pub(super) failures: Vec<Failure>,
     /// Groups of similar failures, with one example each.
     pub(in super::super) buckets: Vec<Group>,
+    /// Each entry of `--known` that applied, with its runs and one example, or null.
+    pub(in super::super) known: KnownRuns,
     pub(super) peak_mb: f64,
     pub(super) faults: Vec<FaultCount>,
     pub(super) faults_without_effect: Vec<String>,
@@ -98,14 +100,8 @@ impl Summary {
             "  checked for linearizability: {} of the {} successful operations; {} sent",
             self.checked_operations, self.ok_operations, self.sent_operations,
         ));
-        for fault in &self.faults {
-            let FaultCount { name, armed, fired, effect, skipped } = fault;
-            let skipped = match skipped {
-                0 => String::new(),
-                count => format!(", skipped {count}"),
-            };
-            lines.push(format!("  {name}: armed {armed}, fired {fired}, effect {effect}{skipped}"));
-        }
+        let totals = self.known.lines().into_iter().chain(self.coverage.faults_line());
+        lines.extend(totals.map(|line| format!("  {line}")));
         lines.extend(self.pairs.line().map(|line| format!("  {line}")));
         if !self.faults_without_effect.is_empty() {
             let names = self.faults_without_effect.join(", ");

@@ -1,0 +1,68 @@
+//! Drafts the entry for the failure of a report.
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+use mettle_checker::anomaly;
+use mettle_excuses::Release;
+use mettle_reports::verdict::{Finding, Verdict};
+use mettle_scenarios::{checks, fault};
+
+use crate::Circumstances;
+
+/// The maximum number of words in a drafted message.
+const WORDS_MAX: usize = 24;
+
+/// Returns an entry in TOML. It is refused until its link or diagnosis is filled in.
+pub fn draft(report: &Path, verdict: &Verdict, finding: &Finding) -> String {
+    let Circumstances { request, mut actions } = Circumstances::of(report, verdict, finding);
+    actions.retain(|it| fault::named(it).is_some());
+    let system = verdict.system.as_deref().unwrap_or("mettle");
+    let releases = system.split(' ').filter_map(Release::parse).map(|it| it.to_string());
+    let releases: Vec<String> =
+        releases.chain((system == "mettle").then(|| "mettled".to_owned())).collect();
+    let check = checks::id(&finding.checker);
+    let mut text = format!(
+        "[[failure]]\nname = \"{}\"\nlink = \"\"\ndiagnosis = \"\"\nreleases = {releases:?}\n",
+        check.replace(['.', '_'], "-")
+    );
+    if system == "mettle" {
+        text += "# The shrunk scenario, copied to scenarios/open/.\nscenario = \"\"\n";
+    }
+    let message = toml::Value::from(pattern(finding));
+    let _ = write!(text, "\n[[failure.signature]]\ncheck = \"{check}\"\nmessage = {message}\n");
+    for (key, tags) in [("request", request), ("actions", actions)] {
+        if !tags.is_empty() {
+            let _ = writeln!(text, "{key} = {tags:?}");
+        }
+    }
+    text
+}
+
+/// Returns the first line of a finding's message, with `*` for what varies between runs.
+pub(super) fn pattern(finding: &Finding) -> String {
+    let (name, detail) = anomaly::split(&finding.reason);
+    let mut pattern = name.map(|it| format!("{it}: ")).unwrap_or_default();
+    let line = detail.lines().next().unwrap_or_default();
+    // A description of an operation ends with its client, and has keys that look like words.
+    let is_client = |it: &str| {
+        it.strip_prefix('c').is_some_and(|it| it.starts_with(|c: char| c.is_ascii_digit()))
+    };
+    let clause = line.split("; ").next().unwrap_or_default();
+    let words: Vec<&str> = clause.split(' ').collect();
+    let skipped = words.iter().position(|it| is_client(it)).unwrap_or(0);
+    let is_fixed = |word: &str| {
+        let word = word.trim_end_matches([',', ':']);
+        word.len() > 2 && word.chars().all(|it| it.is_ascii_alphabetic() || it == '_')
+    };
+    let mut follows_word = false;
+    for word in words.into_iter().skip(skipped).take(WORDS_MAX) {
+        if is_fixed(word) {
+            pattern.extend([if follows_word { " " } else { "" }, word]);
+        } else if !pattern.ends_with('*') {
+            pattern.push('*');
+        }
+        follows_word = is_fixed(word);
+    }
+    if pattern.ends_with('*') { pattern } else { pattern + "*" }
+}

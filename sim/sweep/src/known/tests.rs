@@ -1,0 +1,174 @@
+//! Tests that an entry covers its own failure, and nothing beside it.
+
+use mettle_checker::context::WireForms;
+use mettle_checker::history::{RangeRequest, Record, Request, RpcError, SortTarget};
+use serde_json::json;
+
+use super::signature::fits;
+use super::*;
+
+const HEAD: &str =
+    "[[failure]]\nname = 'bug'\nlink = 'L'\nreleases = ['3.5.0..3.5.31']\n[[failure.signature]]\n";
+const LOST: &str = "check = 'linearizability'\nmessage = 'lost write: two writes claim *'\n";
+
+fn list(signature: &str) -> Result<Known, String> {
+    Known::parse(&format!("{HEAD}{signature}"), |it| it != "nonsense")
+}
+
+fn finding(check: &str, reason: &str, at_ns: u64, record: u64) -> Finding {
+    let (checker, reason) = (check.to_owned(), reason.to_owned());
+    Finding { verdict: Status::Broken, checker, reason, at_ns: Some(at_ns), records: vec![record] }
+}
+
+fn lost(at_ns: u64, record: u64) -> Finding {
+    finding("linearizability", "lost write: two writes claim revision 3", at_ns, record)
+}
+
+/// Matches in a run with a streamed and sorted range 0, a range 1 that is refused at 50, and a silent reset from 20 to 30.
+fn matches(signature: &str, server: &Server, finding: &Finding) -> bool {
+    let sorted = RangeRequest { sort_target: SortTarget::Mod, ..RangeRequest::default() };
+    let old = RangeRequest { revision: 1, ..RangeRequest::default() };
+    let error = RpcError {
+        code: "OutOfRange".into(),
+        message: "required revision has been compacted".into(),
+    };
+    let records = [
+        Record::called(0, 1, 1, 10, Request::Range(sorted)),
+        Record::called(1, 1, 1, 50, Request::Range(old)).failed(51, error),
+    ];
+    let mut forms = WireForms::default();
+    forms.add_record("RangeStream", 0);
+    let text = r#"{"version": 2, "members": 1, "faults": [
+        {"id": 7, "fault": {"kind": "reset", "how": "silent"}, "target": "m1", "at_ns": 20, "duration_ns": 0}]}"#;
+    let plan = Plan::parse("plan", text, &[]).unwrap();
+    let faults = [FaultSpan {
+        id: 7,
+        name: "reset".into(),
+        target: "m1".into(),
+        start_ns: 20,
+        end_ns: Some(30),
+    }];
+    let run =
+        Run { server, plan: &plan, faults: &faults, requests: Requests::new(&records, &forms) };
+    list(signature).unwrap().find(run, finding).is_some()
+}
+
+#[test]
+fn each_condition_has_a_case_just_outside() {
+    let etcd = Server::Etcd(vec![Release(3, 5, 30)]);
+    let other = finding("linearizability", "lost write: get a returned nothing", 99, 0);
+    let cases = [
+        (LOST.to_owned(), lost(99, 0), other),
+        (LOST.to_owned(), lost(99, 0), Finding { checker: "session".into(), ..lost(99, 0) }),
+        (LOST.to_owned(), lost(99, 0), Finding { verdict: Status::Unknown, ..lost(99, 0) }),
+        (format!("{LOST}request = ['RangeStream', 'sort_target|limit']"), lost(99, 0), lost(99, 1)),
+        (format!("{LOST}after = ['revision', 'revision_error']"), lost(50, 0), lost(49, 0)),
+        (format!("{LOST}actions = ['reset.how=silent']"), lost(20, 0), lost(19, 0)),
+        (format!("{LOST}during = ['reset']"), lost(30, 0), lost(31, 0)),
+    ];
+    for (signature, inside, outside) in cases {
+        assert!(matches(&signature, &etcd, &inside), "{signature}");
+        assert!(!matches(&signature, &etcd, &outside), "{signature}");
+    }
+    assert!(!matches(&format!("{LOST}actions = ['reset.how=rst']"), &etcd, &lost(99, 0)));
+    for server in [Server::Etcd(vec![Release(3, 5, 31)]), Server::Mettled] {
+        assert!(!matches(LOST, &server, &lost(99, 0)), "{server:?}");
+    }
+}
+
+#[test]
+fn a_wide_or_wrong_entry_is_refused_with_its_cause() {
+    let entry =
+        |from: &str, to: &str| Known::parse(&format!("{HEAD}{LOST}").replace(from, to), |_| true);
+    let cases = [
+        (list("check = 'linearizability'"), "too wide"),
+        (
+            list("check = 'linearizability'\nmessage = 'lost write: *'\nactions = ['kill']"),
+            "too wide",
+        ),
+        (list("check = 'watch.*'\nmessage = '* was not delivered with the others'"), "too wide"),
+        (list("check = 'session'\nrequest = ['range', 'range_end', 'limit']"), "too wide"),
+        (list("check = 'session'\nafter = ['put']"), "two tags"),
+        (list("check = 'nonsense'"), "no check \"nonsense\""),
+        (list(&format!("{LOST}request = ['sorted']")), "no tag \"sorted\""),
+        (list(&format!("{LOST}actions = ['crash']")), "no kind of fault \"crash\""),
+        (list(&format!("{LOST}mesage = ''")), "line 8"),
+        (entry("link = 'L'", ""), "a `link` or a `diagnosis`"),
+        (entry("3.5.0..3.5.31", "3.5"), "`releases` has \"3.5\""),
+        (entry("3.5.0..3.5.31", "mettled"), "scenarios/open/"),
+        (Known::parse(&format!("{HEAD}{LOST}").repeat(2), |_| true), "two entries"),
+        (Known::parse(&" ".repeat(200_000), |_| true), "100 KiB"),
+    ];
+    for (result, cause) in cases {
+        let error = result.unwrap_err();
+        assert!(error.contains(cause), "{error}");
+    }
+    let windows = format!("\u{feff}{HEAD}{LOST}").replace('\n', "\r\n");
+    Known::parse(&windows, |_| true).unwrap();
+}
+
+#[test]
+fn a_new_violation_beside_a_known_one_decides_the_verdict() {
+    let known = list(LOST).unwrap();
+    let plan = Plan::parse("plan", r#"{"version": 2, "members": 1}"#, &[]).unwrap();
+    let run =
+        Run { server: &Server::Other, plan: &plan, faults: &[], requests: Requests::default() };
+    let settled = |findings: &[Finding]| {
+        let mut verdict: Verdict = serde_json::from_value(json!({
+            "version": 1, "scenario": "x", "seed": 1, "plants": [], "verdict": "broken", "checker": null,
+            "reason": null, "findings": findings, "sim_seconds": 1.0, "faults": [], "probes": {}, "leaders": 0,
+            "operations": {"ok": 0, "fail": 0, "unknown": 0}, "trace_hash": "", "plan_hash": "",
+        }))
+        .unwrap();
+        let matches = known.take(run, &mut verdict.findings);
+        known.settle(&Server::Other, &matches, &["linearizability"], &mut verdict);
+        verdict
+    };
+    let passed = settled(&[lost(1, 0)]);
+    assert_eq!((passed.verdict, passed.seen["known bug"]), (Status::Pass, 1));
+    assert_eq!(
+        passed.notes[0].reason,
+        "known failure bug (L): lost write: two writes claim revision 3"
+    );
+    assert_eq!(
+        passed.not_checked().collect::<Vec<_>>(),
+        ["what follows a known failure: linearizability"]
+    );
+    let red = settled(&[lost(1, 0), finding("lease", "early expiry", 2, 0)]);
+    assert_eq!((red.verdict, red.checker.as_deref()), (Status::Broken, Some("lease")));
+
+    let mut sums = KnownRuns::default();
+    tally(&mut sums, &settled(&[]), "");
+    assert!(sums.lines()[0].starts_with("warning: no run matched"));
+    tally(&mut sums, &passed, "");
+    tally(&mut sums, &red, "");
+    assert_eq!(sums.lines(), ["runs with a known failure: bug ×2"]);
+}
+
+#[test]
+fn a_drafted_message_fits_the_same_failure_in_another_run() {
+    let message = |key, client| {
+        let reason = format!(
+            "lost event: watch {key} on stream 2 by c{client}: at 1.5 s received put {key}=1 at revision 2, which is \
+             before the watcher's start revision {client}; put a=1 by c4 produced revision 2"
+        );
+        finding("watch.resumable", &reason, 0, 0)
+    };
+    let pattern = draft::pattern(&message("all keys", 9));
+    assert!(pattern.contains("which*before the*start revision"), "{pattern}");
+    assert!(fits(&pattern, &message("k1", 12).reason), "{pattern}");
+    assert!(!fits(&pattern, "lost event: watch a on stream 2 by c9: the change was not delivered"));
+}
+
+#[test]
+fn a_star_stands_for_any_text() {
+    assert!(fits("a*b*c", "abc") && fits("a*b*c", "a-b-b-c") && fits("*", ""));
+    assert!(!fits("a*a", "a") && !fits("a*b*c", "ac") && !fits("a", "ab"));
+}
+
+#[test]
+fn the_shipped_list_is_valid() {
+    let text = read(std::path::Path::new("etcd")).unwrap();
+    let known = Known::parse(&text, |it| mettle_reports::checks::meaning(it).is_some()).unwrap();
+    assert_eq!(known.open_scenarios().count(), 0, "it must not apply to mettled");
+}

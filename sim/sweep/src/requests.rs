@@ -1,0 +1,121 @@
+//! Describes the requests of a history by *tags*, which signatures and known failures compare.
+
+use std::collections::BTreeSet;
+
+use mettle_checker::context::WireForms;
+use mettle_checker::history::{Op, Outcome, Record, Request, Response};
+use mettle_reports::verdict::Finding;
+use serde_json::Value;
+
+/// The fields that are a tag if they are set.
+const OPTIONS: [&str; 23] = [
+    "range_end",
+    "limit",
+    "revision",
+    "sort_order",
+    "sort_target",
+    "serializable",
+    "keys_only",
+    "count_only",
+    "min_mod_revision",
+    "max_mod_revision",
+    "min_create_revision",
+    "max_create_revision",
+    "lease",
+    "prev_kv",
+    "ignore_value",
+    "ignore_lease",
+    "compare",
+    "physical",
+    "keys",
+    "start_revision",
+    "progress_notify",
+    "filters",
+    "fragment",
+];
+const WIRE_FORMS: [&str; 6] = ["RangeStream", "omitted_zeros", "gzip", "json", "proxy", "cache"];
+const UNANSWERED: &str = "unanswered";
+const REVISION_ERROR: &str = "revision_error";
+const COMPACTED_AT: &str = "compacted_at";
+
+/// Returns every tag that a request can have.
+pub(crate) fn all_tags() -> impl Iterator<Item = &'static str> {
+    let sent = Op::ALL.into_iter().filter(|it| is_request(*it)).map(Op::name);
+    sent.chain(OPTIONS).chain(WIRE_FORMS).chain([UNANSWERED, REVISION_ERROR, COMPACTED_AT])
+}
+
+/// Returns whether a tag is an option or a wire form that most requests lack.
+pub(crate) fn is_option(tag: &str) -> bool {
+    tag != "range_end" && (OPTIONS.contains(&tag) || WIRE_FORMS.contains(&tag))
+}
+
+/// The requests of a run. The default has none.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Requests<'a> {
+    records: &'a [Record],
+    forms: Option<&'a WireForms>,
+}
+
+impl<'a> Requests<'a> {
+    /// Describes these records, which were sent in these forms.
+    pub fn new(records: &'a [Record], forms: &'a WireForms) -> Requests<'a> {
+        Requests { records, forms: Some(forms) }
+    }
+
+    /// Returns the requests in a finding's evidence. The first is the one whose response is wrong.
+    pub(crate) fn evidence(self, finding: &Finding) -> impl Iterator<Item = &'a Record> {
+        let record = move |id: &u64| self.records.iter().find(|it| it.id == *id);
+        finding.records.iter().filter_map(record).filter(|it| is_request(it.request.op()))
+    }
+
+    /// Returns the requests that were sent up to a time.
+    pub(crate) fn until(self, at_ns: u64) -> impl Iterator<Item = &'a Record> {
+        self.records.iter().filter(move |it| it.call_ns <= at_ns && is_request(it.request.op()))
+    }
+
+    /// Returns the tags of what was sent: the operations, their options and the wire forms.
+    pub(crate) fn shape(self, record: &Record) -> BTreeSet<String> {
+        let mut tags = BTreeSet::from([record.request.op().name().to_owned()]);
+        add_fields(&serde_json::json!(record.request), &mut tags);
+        tags.extend(self.forms.iter().flat_map(|it| it.of(record)).map(str::to_owned));
+        tags
+    }
+
+    /// Returns the tags of the request's shape, and of what became of it.
+    pub(crate) fn tags(self, record: &Record) -> BTreeSet<String> {
+        let revision = record.response.as_ref().and_then(Response::header).map(|it| it.revision);
+        let compacts_there = |other: &Record| matches!(&other.request, Request::Compact(it) if Some(it.revision) == revision);
+        let outcomes = [
+            (UNANSWERED, record.outcome == Outcome::Unknown),
+            (
+                REVISION_ERROR,
+                matches!(&record.response, Some(Response::Error(it)) if it.message.contains("required revision")),
+            ),
+            (COMPACTED_AT, self.records.iter().any(compacts_there)),
+        ];
+        let mut tags = self.shape(record);
+        tags.extend(outcomes.into_iter().filter(|it| it.1).map(|it| it.0.to_owned()));
+        tags
+    }
+}
+
+fn is_request(op: Op) -> bool {
+    op.is_operation() || op == Op::WatchCreate
+}
+
+/// A request's JSON has only the fields that are set.
+fn add_fields(value: &Value, tags: &mut BTreeSet<String>) {
+    match value {
+        Value::Array(elements) => elements.iter().for_each(|it| add_fields(it, tags)),
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                let option = OPTIONS.contains(&name.as_str()).then_some(name.as_str());
+                tags.extend(name.strip_prefix("request_").or(option).map(str::to_owned));
+                if name != "compare" {
+                    add_fields(value, tags);
+                }
+            }
+        }
+        _ => {}
+    }
+}
