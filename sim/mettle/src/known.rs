@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
+use mettle_reports::timeline::FaultSpan;
 use mettle_reports::verdict::{Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_sweep::Requests;
-use mettle_sweep::known::{self, Known, Run, Server};
+use mettle_sweep::known::{self, Known, Match, Run, Server};
 
 use crate::check::LINEARIZABILITY;
 use crate::rules::{
     CONVERGE, GRACEFUL_STOP, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS, Rules, SETUP,
 };
-use crate::run::State;
 
 fn parse(text: &str) -> Result<Known, String> {
     Known::parse(text, |check| {
@@ -32,28 +32,33 @@ fn list(rules: &Rules) -> Option<Known> {
     parse(rules.known.as_ref()?).ok()
 }
 
-fn facts<'a>(plan: &'a Plan, state: &'a State) -> Run<'a> {
-    Run {
-        server: &Server::Other,
-        plan,
-        faults: &state.timeline.faults,
-        requests: Requests::default(),
-    }
+fn facts<'a>(plan: &'a Plan, faults: &'a [FaultSpan]) -> Run<'a> {
+    Run { server: &Server::Other, plan, faults, requests: Requests::default() }
 }
 
-/// Returns whether a finding is a known failure, and counts it if so.
-pub(crate) fn counts(rules: &Rules, plan: &Plan, state: &mut State, finding: &Finding) -> bool {
-    let found = list(rules).and_then(|it| it.find(facts(plan, state), finding));
-    found.map(|it| state.known.push(it)).is_some()
+/// Returns the entry that makes a finding a known failure.
+pub(crate) fn find(
+    rules: &Rules,
+    plan: &Plan,
+    faults: &[FaultSpan],
+    finding: &Finding,
+) -> Option<Match> {
+    list(rules)?.find(facts(plan, faults), finding)
 }
 
 /// Adds the known failures to the verdict, including any that ended the run.
-pub(crate) fn settle(rules: &Rules, plan: &Plan, state: &State, verdict: &mut Verdict) {
+pub(crate) fn settle(
+    rules: &Rules,
+    plan: &Plan,
+    faults: &[FaultSpan],
+    earlier: &[Match],
+    verdict: &mut Verdict,
+) {
     let Some(list) = list(rules) else { return };
-    let last = list.take(facts(plan, state), &mut verdict.findings);
+    let last = list.take(facts(plan, faults), &mut verdict.findings);
     // The search of a partition ends at its first violation.
-    let of_history = state.known.iter().filter(|it| it.finding.checker == LINEARIZABILITY);
+    let of_history = earlier.iter().filter(|it| it.finding.checker == LINEARIZABILITY);
     let stopped: Vec<&str> =
         last.iter().chain(of_history).map(|it| it.finding.checker.as_str()).collect();
-    list.settle(&Server::Other, &[&state.known[..], &last].concat(), &stopped, verdict);
+    list.settle(&Server::Other, &[earlier, &last].concat(), &stopped, verdict);
 }

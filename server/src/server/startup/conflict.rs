@@ -25,7 +25,7 @@ impl Startup {
         let is_deliberate = lineage.is_restored() || lineage.tenures.iter().any(|it| it.is_forced);
         // Whatever was set aside may hold writes.
         let has_writes = self.contents.data.has_writes || self.files.free_slot != Some(1);
-        let has_writes = has_writes && !planted!("written_directory_joins");
+        let has_writes = if planted!("written_directory_joins") { false } else { has_writes };
         self.contents.is_sound && !has_writes && !is_deliberate
     }
 
@@ -36,8 +36,10 @@ impl Startup {
             match identity.member_id {
                 // Flags that list only this member yield another cluster id. After a membership change, that is deliberate.
                 id if *identity != self.peer(id) => {
+                    if planted!("other_cluster_contradicts") {
+                        return true;
+                    }
                     self.may_join() && data.members.is_empty()
-                        || planted!("other_cluster_contradicts")
                 }
                 // The flags yield the id of the initial member at these URLs, which may have moved. But a member also dials
                 // itself if a peer's listed URL leads to it.

@@ -227,7 +227,7 @@ impl Startup {
         let is_kept = self.record.state.is_some()
             || !is_included(&self.contents.log)
             || !is_included(&self.contents.state);
-        let is_kept = is_kept && !planted!("repair_deletes_unread_files");
+        let is_kept = if planted!("repair_deletes_unread_files") { false } else { is_kept };
         match self.files.free_slot {
             Some(slot) if is_kept => {
                 self.record.phase = Phase::SettingAside(slot);

@@ -121,9 +121,10 @@ impl Startup {
 
     /// A member that replays its log sees former owners of its URLs, which the `members` file never shows.
     fn confirmed_by_file(&self) -> Option<&Vec<MemberRecord>> {
-        let confirmed =
-            self.listed_in_file().filter(|it| owner_of(it, &self.flags.urls) == Some(self.id()));
-        confirmed.filter(|_| !planted!("reused_peer_url_rejected"))
+        if planted!("reused_peer_url_rejected") {
+            return None;
+        }
+        self.listed_in_file().filter(|it| owner_of(it, &self.flags.urls) == Some(self.id()))
     }
 
     /// Returns the member that has the configured peer URLs, if this directory is another's and in the wrong machine.
@@ -142,13 +143,13 @@ impl Startup {
         }
         let own = owner_of(&self.members, urls).filter(|_| self.confirmed_by_file().is_none());
         let owner = match self.newest_list() {
-            _ if own.is_some() && planted!("reused_peer_url_rejected") => own,
             // The directory may predate the addition of the URLs' owner.
             Some(newest) if newest.iter().any(|it| it.id == self.id()) => {
                 owner_of(newest, urls).or(own)
             }
             _ => own,
         };
+        let owner = if planted!("reused_peer_url_rejected") { own.or(owner) } else { owner };
         owner.filter(|owner| *owner != self.id()).map(|owner| self.peer(owner))
     }
 
@@ -177,7 +178,7 @@ impl Startup {
         let is_running = |id: &NodeId| self.peers.responses.get(id).is_some_and(Reply::is_running);
         let has_quorum = self.other_voters().filter(is_running).count() >= self.quorum();
         let has_leader = self.is_served() || self.own_rosters().any(|(reply, _)| reply.has_leader);
-        let has_leader = has_leader && !planted!("force_ignores_leader");
+        let has_leader = if planted!("force_ignores_leader") { false } else { has_leader };
         let logged = &self.contents.data.members;
         let former = if logged.is_empty() { &self.record.founders } else { logged }.clone();
         let own = former.iter().find(|it| it.id == self.id()).cloned();

@@ -11,6 +11,7 @@ pub(crate) mod accounts;
 mod admin;
 #[cfg(madsim)]
 mod cache;
+mod called;
 mod connection;
 mod credentials;
 mod from_wire;
@@ -77,6 +78,7 @@ use crate::client::recorder::{CallResult, Count};
 use crate::generator::{CallTimeout, RangeRpc};
 use crate::target::Capabilities;
 use crate::transcript::Connection;
+pub use called::Called;
 pub use connection::notices_silence_ns;
 pub(crate) use credentials::Credentials;
 pub(crate) use from_wire::key_value;
@@ -450,35 +452,6 @@ impl Client {
             }
             _ => lease::send(self.converted(member), request, deadline_ns).await?,
         })
-    }
-}
-
-/// The result of a recorded call.
-#[derive(Debug)]
-pub struct Called {
-    /// The outcome recorded in the history.
-    pub outcome: Outcome,
-    /// The response or error.
-    pub ending: CallResult,
-}
-
-impl Called {
-    /// Returns the response, if the call succeeded.
-    pub fn response(&self) -> Option<&Response> {
-        match &self.ending {
-            CallResult::Answered(response) => Some(response),
-            CallResult::NeverSent(_) | CallResult::Refused(_) => None,
-        }
-    }
-
-    /// Returns the error as `code: message`, if the call failed.
-    pub fn error(&self) -> Option<String> {
-        match &self.ending {
-            CallResult::Answered(_) => None,
-            CallResult::NeverSent(error) | CallResult::Refused(error) => {
-                Some(format!("{}: {}", error.code, error.message))
-            }
-        }
     }
 }
 

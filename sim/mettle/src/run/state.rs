@@ -25,7 +25,7 @@ use super::sites::Sites;
 use super::triggers::Trap;
 use crate::known;
 use crate::node::Harness;
-use crate::rules::violation;
+use crate::rules::{Rules, violation};
 use crate::stacks::Stacks;
 use crate::system::System;
 
@@ -89,6 +89,17 @@ pub(crate) struct State {
 }
 
 impl State {
+    /// Returns whether a finding is a known failure, and counts it if so.
+    pub(crate) fn counts_as_known(
+        &mut self,
+        rules: &Rules,
+        plan: &Plan,
+        finding: &Finding,
+    ) -> bool {
+        let found = known::find(rules, plan, &self.timeline.faults, finding);
+        found.map(|it| self.known.push(it)).is_some()
+    }
+
     pub(super) fn new(plan: &Plan, system: &System) -> State {
         let nodes = Member::all(plan.members)
             .map(|member| (member, NodeState::new(system.role_of(member))))
@@ -140,7 +151,7 @@ impl Run {
     pub(super) fn report(&self, state: &mut State, finding: Finding) -> bool {
         let ends_run = !self.waives(state, &finding.checker)
             && state.findings.is_empty()
-            && !known::counts(&self.system.rules, &self.plan, state, &finding);
+            && !state.counts_as_known(&self.system.rules, &self.plan, &finding);
         if ends_run {
             state.findings.push(finding);
             self.world.notify();

@@ -237,7 +237,6 @@ const UNREACHED: &[(&str, &str)] = &[
     ("and succeeded, but the register held", "library only"),
     ("and failed, but the register held", "library only"),
     ("it fits nowhere in the order", "library only"),
-    (", sort_target", "tested in display/request.rs"),
     // These need a signal, or a history that is too long for a sample.
     (
         "the checker guessed which write of unknown outcome produced revision",
