@@ -13,6 +13,7 @@ traffic = { duration = '3s', compact_every = '0s' }
 operation = [
     { at = '2s', put = { key = 'a', value = '1' } },
     { at = '2100ms', put = { key = 'b', value = '1' } },
+    { at = '2150ms', put = { key = 'bb', value = '1' } },
     { at = '2200ms', put = { key = 'a', value = '2' } },
     { at = '2300ms', range = { key = 'a', range_end = 'c', limit = 1, rpc = 'Range' } },
     { at = '2400ms', range = { key = 'a', range_end = 'c', min_create_revision = 3 } },

@@ -13,6 +13,9 @@ use crate::Circumstances;
 /// The maximum number of words in a drafted message.
 const WORDS_MAX: usize = 24;
 
+/// The words that a key follows in a message.
+const BEFORE_KEY: [&str; 6] = ["put", "get", "delete", "range", "watch", "key"];
+
 /// Returns an entry in TOML. It is refused until its link or diagnosis is filled in.
 pub fn draft(report: &Path, verdict: &Verdict, finding: &Finding) -> String {
     let Circumstances { request, mut actions } = Circumstances::of(report, verdict, finding);
@@ -55,14 +58,16 @@ pub(super) fn pattern(finding: &Finding) -> String {
         let word = word.trim_end_matches([',', ':']);
         word.len() > 2 && word.chars().all(|it| it.is_ascii_alphabetic() || it == '_')
     };
-    let mut follows_word = false;
+    let (mut follows_word, mut previous) = (false, "");
     for word in words.into_iter().skip(skipped).take(WORDS_MAX) {
-        if is_fixed(word) {
+        let is_key = BEFORE_KEY.contains(&std::mem::replace(&mut previous, word));
+        let is_kept = is_fixed(word) && !is_key;
+        if is_kept {
             pattern.extend([if follows_word { " " } else { "" }, word]);
         } else if !pattern.ends_with('*') {
             pattern.push('*');
         }
-        follows_word = is_fixed(word);
+        follows_word = is_kept;
     }
     if pattern.ends_with('*') { pattern } else { pattern + "*" }
 }

@@ -24,6 +24,15 @@ fn lost(at_ns: u64, record: u64) -> Finding {
     finding("linearizability", "lost write: two writes claim revision 3", at_ns, record)
 }
 
+fn plan_with_reset() -> Plan {
+    let text = r#"{
+        "version": 2, "scenario": "x", "title": "t", "seed": 1, "members": 1,
+        "duration_ns": 1000000000, "converge_ns": 1000000000,
+        "faults": [{"id": 7, "fault": {"kind": "reset", "how": "silent"}, "target": "m1", "at_ns": 20, "duration_ns": 0}]
+    }"#;
+    Plan::parse("plan", text, &[]).unwrap()
+}
+
 /// Matches in a run with a streamed and sorted range 0, a range 1 that is refused at 50, and a silent reset from 20 to 30.
 fn matches(signature: &str, server: &Server, finding: &Finding) -> bool {
     let sorted = RangeRequest { sort_target: SortTarget::Mod, ..RangeRequest::default() };
@@ -38,9 +47,7 @@ fn matches(signature: &str, server: &Server, finding: &Finding) -> bool {
     ];
     let mut forms = WireForms::default();
     forms.add_record("RangeStream", 0);
-    let text = r#"{"version": 2, "members": 1, "faults": [
-        {"id": 7, "fault": {"kind": "reset", "how": "silent"}, "target": "m1", "at_ns": 20, "duration_ns": 0}]}"#;
-    let plan = Plan::parse("plan", text, &[]).unwrap();
+    let plan = plan_with_reset();
     let faults = [FaultSpan {
         id: 7,
         name: "reset".into(),
@@ -110,7 +117,7 @@ fn a_wide_or_wrong_entry_is_refused_with_its_cause() {
 #[test]
 fn a_new_violation_beside_a_known_one_decides_the_verdict() {
     let known = list(LOST).unwrap();
-    let plan = Plan::parse("plan", r#"{"version": 2, "members": 1}"#, &[]).unwrap();
+    let plan = plan_with_reset();
     let run =
         Run { server: &Server::Other, plan: &plan, faults: &[], requests: Requests::default() };
     let settled = |findings: &[Finding]| {
