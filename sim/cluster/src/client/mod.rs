@@ -268,12 +268,22 @@ impl Client {
 
     /// Sends `request` to `member` once, records it in the history and returns the outcome.
     pub async fn call(&mut self, member: Member, request: Request, deadline_ns: u64) -> Called {
-        self.call_for(member, request, CallTimeout::of(deadline_ns), None).await
+        self.call_for(member, request, CallTimeout::of(deadline_ns)).await
     }
 
     /// Like [`Client::call`], but may abandon the call in flight as `patience` specifies. An abandoned call has an
-    /// unknown outcome. `rpc` chooses how a range is read.
+    /// unknown outcome.
     pub async fn call_for(
+        &mut self,
+        member: Member,
+        request: Request,
+        patience: CallTimeout,
+    ) -> Called {
+        self.call_via(member, request, patience, None).await
+    }
+
+    /// Like [`Client::call_for`], with the RPC that reads a range.
+    pub(crate) async fn call_via(
         &mut self,
         member: Member,
         request: Request,

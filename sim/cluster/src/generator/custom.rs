@@ -41,15 +41,7 @@ impl Own {
         let request = self.workload.next(&mut Turn { name: name.to_string(), random });
         let patience = CallTimeout::of(self.deadline_ns);
         let when = When::After(pause_ns);
-        Operation {
-            name,
-            member: None,
-            when,
-            request,
-            patience,
-            aim: StepPurpose::Answer,
-            rpc: None,
-        }
+        Operation { name, member: None, when, request, patience, aim: StepPurpose::Answer }
     }
 
     /// Passes a response on to the workload.

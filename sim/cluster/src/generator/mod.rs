@@ -47,7 +47,8 @@ use keys::KeyNames;
 use lease::Holder;
 #[cfg(madsim)]
 pub(crate) use lease::NO_SUCH_LEASE;
-pub use operation::{CallTimeout, LaneNumber, Operation, RangeRpc, When};
+pub(crate) use operation::RangeRpc;
+pub use operation::{CallTimeout, LaneNumber, Operation, When};
 pub use record_replay::{Source, Watches, WorkloadRecorder, check};
 use values::ValueDraw;
 pub use watch::{ExtraWatcher, Start, Stop, WatchPlan, Watcher};
@@ -151,15 +152,7 @@ impl Generator {
             }
             self.previous = Some(Previous::new(aim, request.clone()));
         }
-        Operation {
-            name,
-            member: None,
-            when: When::After(pause_ns),
-            request,
-            patience,
-            aim,
-            rpc: None,
-        }
+        Operation { name, member: None, when: When::After(pause_ns), request, patience, aim }
     }
 
     /// Processes the response to one of this lane's operations, to continue a paginated list or to hold a lease.

@@ -43,13 +43,11 @@ pub struct Operation {
     pub patience: CallTimeout,
     /// The request's purpose, such as fetching a page or provoking a rejection.
     pub aim: StepPurpose,
-    /// The RPC that reads a range. By default the client chooses.
-    pub rpc: Option<RangeRpc>,
 }
 
 /// The RPCs that read a range. A recorded range names one under the key [`RangeRpc::KEY`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum RangeRpc {
+pub(crate) enum RangeRpc {
     /// One response.
     Range,
     /// A stream of chunks.

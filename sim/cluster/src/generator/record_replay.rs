@@ -183,6 +183,12 @@ impl Source {
         }
     }
 
+    /// Returns the RPC that the next operation must use, if it is a recorded range that names one.
+    pub(crate) fn next_rpc(&self) -> Option<RangeRpc> {
+        let Source::Taped(steps) = self else { return None };
+        rpc(steps.as_slice().first()?).expect("the recorded workload was validated")
+    }
+
     /// Passes the response to an operation back to its source.
     pub fn hear(&mut self, operation: &Operation, answer: &mettle_checker::history::Response) {
         match self {
@@ -196,8 +202,9 @@ impl Source {
 fn operation(step: &Step, seen: &ClientView) -> Result<Operation, String> {
     let Step { deadline_ns, hurried, abandoned_ns, .. } = *step;
     let mut request = step.request.clone();
-    let fields = request.as_object_mut().filter(|_| step.op == "range");
-    let rpc = fields.and_then(|it| it.remove(RangeRpc::KEY)).map(RangeRpc::deserialize);
+    if let Some((fields, _)) = request.as_object_mut().zip(rpc(step)?) {
+        fields.remove(RangeRpc::KEY);
+    }
     Ok(Operation {
         name: step.name,
         when: When::At(step.at_ns),
@@ -205,8 +212,13 @@ fn operation(step: &Step, seen: &ClientView) -> Result<Operation, String> {
         request: read(&step.op, request, seen)?,
         patience: CallTimeout { deadline_ns, hurried, abandoned_ns },
         aim: step.aim,
-        rpc: rpc.transpose().map_err(|error| format!("`rpc`: {error}"))?,
     })
+}
+
+/// Returns the RPC that a recorded range names.
+fn rpc(step: &Step) -> Result<Option<RangeRpc>, String> {
+    let name = step.request.get(RangeRpc::KEY).filter(|_| step.op == "range");
+    name.map(RangeRpc::deserialize).transpose().map_err(|error| format!("`rpc`: {error}"))
 }
 
 /// The source of a watch client's streams.
@@ -304,10 +316,10 @@ mod tests {
 
     #[test]
     fn a_range_may_name_its_rpc() {
-        let read = |rpc: &str| {
-            let request = serde_json::json!({ "key": "k", "rpc": rpc });
+        let read = |name: &str| {
+            let request = serde_json::json!({ "key": "k", "rpc": name });
             let step = Step { request, ..placeholder("1.1".parse().unwrap(), 0) };
-            operation(&step, &ClientView::default()).map(|it| it.rpc)
+            operation(&step, &ClientView::default()).and_then(|_| rpc(&step))
         };
         assert_eq!(read("RangeStream"), Ok(Some(RangeRpc::RangeStream)));
         assert!(read("Stream").unwrap_err().contains("expected `Range` or `RangeStream`"));

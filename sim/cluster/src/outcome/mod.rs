@@ -3,10 +3,13 @@
 mod state_dump;
 
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 
+use mettle_checker::context::WireForms;
 use mettle_checker::history;
 use mettle_checker::service::{Call, Candidacy, Exemption, FaultSpan};
 use mettle_observe::check::ReportedFact;
+use mettle_observe::model::Model;
 pub use mettle_observe::violation::Violation;
 use mettle_reports::timeline::Timeline;
 use mettle_reports::verdict::{FaultCount, Operations};
@@ -59,8 +62,6 @@ pub struct Outcome {
     pub resets: Vec<mettle_checker::epochs::Reset>,
     /// What the clients saw, if the run tests access control.
     pub access: mettle_checker::access::AccessHistory,
-    /// The RPCs and transports of the requests.
-    pub sent: mettle_checker::context::WireForms,
     /// Workload counters, keyed by their names in a scenario's `[floor]` table.
     pub traffic: BTreeMap<String, u64>,
     /// The violations detected during the run.
@@ -75,6 +76,11 @@ pub struct Outcome {
     pub harness: Option<HarnessError>,
     /// The reason why the history may be incomplete, if any. Violations are then reported as inconclusive.
     pub doubt: Option<String>,
+}
+
+/// Accesses the RPCs and transports of a finished run's requests. [`Outcome`] is released, so it cannot hold them.
+pub(crate) fn with_sent<T>(model: &Model, access: impl FnOnce(&mut WireForms) -> T) -> T {
+    access(&mut model.shared(Mutex::default).lock().expect("no holder panics"))
 }
 
 /// The rolling 128-bit hash of a run's events. Equal hashes show that two runs were identical.

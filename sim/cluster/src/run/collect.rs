@@ -3,7 +3,7 @@
 use crate::client::recorder::Breach;
 use crate::context::RunContext;
 use crate::context::fault_counters;
-use crate::outcome::{Outcome, Violation};
+use crate::outcome::{Outcome, Violation, with_sent};
 
 /// Adds what the clients and the faults have recorded. This takes the history, so count the faults' effects first.
 pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
@@ -21,5 +21,5 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
     outcome.calls = recorder.calls();
     outcome.records = recorder.take();
     outcome.access = recorder.access(std::mem::take);
-    outcome.sent = recorder.wire_forms(std::mem::take);
+    with_sent(ledger.model(), |it| *it = recorder.wire_forms(std::mem::take));
 }

@@ -12,6 +12,7 @@ use mettle_sweep::Requests;
 use mettle_sweep::known::{Known, Match, Run, Server};
 
 use super::{Finished, findings};
+use crate::outcome::with_sent;
 use crate::target::executable::Identity;
 
 /// The maximum number of times that a history is checked again.
@@ -21,7 +22,8 @@ const ROUNDS_MAX: usize = 32;
 pub(super) fn apply(known: &Known, run: Finished<'_>, options: &Options, verdict: &mut Verdict) {
     let Finished { spec, target, outcome, history, context, .. } = run;
     let server = server(run);
-    let requests = Requests::new(&history.records, &outcome.sent);
+    let sent = with_sent(run.ledger.model(), |it| it.clone());
+    let requests = Requests::new(&history.records, &sent);
     let facts =
         Run { server: &server, plan: spec.plan(), faults: &outcome.timeline.faults, requests };
     let mut matches = known.take(facts, &mut verdict.findings);

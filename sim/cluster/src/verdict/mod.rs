@@ -22,7 +22,7 @@ use mettle_sweep::known::Known;
 use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
 use crate::excuse::{Versions, alarm_periods};
-use crate::outcome::Outcome;
+use crate::outcome::{Outcome, with_sent};
 use crate::target::Target;
 use crate::transcript::{Transcript, first_member};
 
@@ -72,7 +72,7 @@ pub(crate) fn context(
     context.quota_from_ns = context.quota_periods_ns.first().map(|it| it.start);
     context.corrupt_from_ns = context.corrupt_periods_ns.first().map(|it| it.start);
     context.releases = Versions::with(model, |it| it.by_member.clone());
-    context.sent.clone_from(&outcome.sent);
+    context.sent = with_sent(model, |it| it.clone());
     context.epochs = model.epochs();
     context.marker_prefix = model.marker_prefix().map(Into::into);
     context.resets.clone_from(&outcome.resets);
@@ -102,7 +102,7 @@ pub(crate) fn check(
     } else {
         let options = Options { cluster: unknown_cluster(), ..options };
         let mut examined = mettle_checker::examine(history, &options);
-        outcome.sent.explain(&mut examined.report, &history.records);
+        with_sent(ledger.model(), |it| it.explain(&mut examined.report, &history.records));
         (examined, BTreeMap::new())
     };
     coverage::note_skipped(run, &examined.skipped);

@@ -84,6 +84,8 @@ struct Lane {
     source: Source,
     /// Backoff to add to the next pause, after a failed call (ns).
     backoff_ns: u64,
+    /// The RPC of the current operation, if that is a range.
+    rpc: Option<RangeRpc>,
 }
 
 impl Lanes {
@@ -115,7 +117,7 @@ impl Lanes {
                 Source::Drawn(Box::new(generator.with_limits(limits)))
             }
         };
-        Lane { group: self.clone(), name, client, source, backoff_ns: 0 }
+        Lane { group: self.clone(), name, client, source, backoff_ns: 0, rpc: None }
     }
 
     /// Runs a closed loop: every lane sends one request after another.
@@ -183,7 +185,7 @@ impl Lanes {
 
 impl Lane {
     async fn run_closed_loop(mut self) {
-        while let Some((mut operation, at_ns, step)) = self.next(None) {
+        while let Some((operation, at_ns, step)) = self.next(None) {
             if let Some(step) = &step {
                 self.group.run.workload_recorder.planned(step, self.group.shared().member);
             }
@@ -191,7 +193,7 @@ impl Lane {
             let (run, entity) = (&self.group.run, self.name.entity());
             let stream = || run.environment.streams.open("racing", entity, operation.name.ordinal);
             racing::hold(run, &self.client, stream).await;
-            let member = self.record(&mut operation, step);
+            let member = self.record(&operation, step);
             if self.group.over() {
                 return;
             }
@@ -205,8 +207,8 @@ impl Lane {
         free: Arc<Mutex<BTreeSet<u16>>>,
     ) {
         while let Some(at_ns) = schedule.recv().await {
-            let Some((mut operation, _, step)) = self.next(Some(at_ns)) else { return };
-            let member = self.record(&mut operation, step);
+            let Some((operation, _, step)) = self.next(Some(at_ns)) else { return };
+            let member = self.record(&operation, step);
             self.call(operation, member).await;
             free.lock().expect("no holder panics").insert(self.name.lane);
         }
@@ -221,6 +223,7 @@ impl Lane {
             (shared.seen, shared.epoch) = (ClientView::default(), epoch);
         }
         shared.seen.hear_compacted(run.recorder.compacted());
+        self.rpc = self.source.next_rpc();
         let mut operation = self.source.next_operation(&shared.seen)?;
         if run.model().has_reserved_keys() {
             let is_written = !matches!(self.source, Source::Drawn(_));
@@ -239,9 +242,9 @@ impl Lane {
     }
 
     /// Chooses the member and the RPC to call, and records `step` with them.
-    fn record(&self, operation: &mut Operation, mut step: Option<Step>) -> Member {
-        operation.rpc = operation.rpc.or_else(|| self.client.next_rpc(&operation.request));
-        if let Some((step, rpc)) = step.as_mut().zip(operation.rpc) {
+    fn record(&mut self, operation: &Operation, mut step: Option<Step>) -> Member {
+        self.rpc = self.rpc.or_else(|| self.client.next_rpc(&operation.request));
+        if let Some((step, rpc)) = step.as_mut().zip(self.rpc) {
             step.request[RangeRpc::KEY] = serde_json::json!(rpc);
         }
         let member = operation.member.unwrap_or_else(|| self.group.shared().member);
@@ -256,7 +259,7 @@ impl Lane {
         self.group.run.model().begin_operation(operation.name);
         let name = operation.name;
         self.group.run.note_redirection(format_args!("operation {name}"), &self.client, member);
-        let called = self.client.call_for(member, request.clone(), *patience, operation.rpc).await;
+        let called = self.client.call_via(member, request.clone(), *patience, self.rpc).await;
         let run = &self.group.run;
         operation_counts::count(&run.recorder, run.now_ns(), &operation, &called);
         let own_doing = patience.hurried || patience.abandoned_ns.is_some();

@@ -59,7 +59,7 @@ mod tests {
     fn operation(request: Request, aim: StepPurpose) -> Operation {
         let name = StepName { client: 1, lane: 0, ordinal: 1 };
         let patience = CallTimeout::of(1);
-        Operation { name, member: None, when: When::At(0), request, patience, aim, rpc: None }
+        Operation { name, member: None, when: When::At(0), request, patience, aim }
     }
 
     fn answered() -> Called {

@@ -57,7 +57,7 @@ pub(super) async fn run(
             let free = free.clone();
             calls.push(tokio::spawn(async move {
                 let operation = lane.generator.next_operation(&ClientView::default());
-                lane.client.call_for(member, operation.request, operation.patience, None).await;
+                lane.client.call_for(member, operation.request, operation.patience).await;
                 free.lock().expect("no holder panics").insert(number, lane);
             }));
         } else {
