@@ -18,7 +18,9 @@ pub(super) fn begin(
     checker: Option<&str>,
     program: Program,
 ) -> Result<(Bucket, Smallest), HarnessError> {
-    let plan = Plan { floor: Floor::default(), dropped: Vec::new(), ..plan };
+    // A workload that is not recorded yet depends on the floor, which says whether the scenario's faults were written.
+    let least = if plan.tape.is_none() { plan.floor.clone() } else { Floor::default() };
+    let plan = Plan { floor: least, dropped: Vec::new(), ..plan };
     let mut job = RunJob::by(program, plan.clone());
     job.words.push("--tape".into());
     let mut judged = parent::run_judged(&job).0?;
