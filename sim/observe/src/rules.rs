@@ -7,7 +7,7 @@ mod epochs;
 use std::collections::BTreeMap;
 
 use mettle_checker::service::Candidacy;
-use mettle_platform::hook::{Fact, RaftEvent};
+use mettle_platform::hook::{Fact, RaftEvent, StorageEvent};
 use mettle_reports::timeline::Leadership;
 use mettle_scenarios::checks::Cases;
 use mettle_scenarios::{Plan, checks};
@@ -74,7 +74,7 @@ impl Rules {
 
     /// Checks a fact that `member` reports at `now_ns` against earlier facts and the contents of the disks.
     pub fn hear(&mut self, now_ns: u64, member: Member, fact: Fact, media: &dyn WalSource) {
-        self.history.record(now_ns, member, fact, &mut self.durable, media);
+        self.history.record(now_ns, member, fact, &mut self.durable);
         if matches!(fact, Fact::BecameLeader { .. })
             && self.history.outsiders.get(&member) == Some(&true)
         {
@@ -127,6 +127,11 @@ impl Rules {
         self.now_ns = now_ns;
         let is_outside = !matches!(event, Event::EpochBegins | Event::EpochEnds | Event::RunEnds)
             && self.history.outsiders.contains_key(&member);
+        if let Event::Storage(StorageEvent::Submitted { token: 0, entries: [.., last], .. }) = event
+            && !is_outside
+        {
+            self.history.starts_with(last.0);
+        }
         let mut at = Context {
             now_ns,
             member,

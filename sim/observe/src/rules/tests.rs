@@ -128,16 +128,19 @@ fn a_repaired_disk_must_hold_promises_again() {
 }
 
 #[test]
-fn a_member_forced_with_an_empty_wal_may_apply_what_it_appended() {
+fn a_forced_member_may_apply_what_it_appended_even_if_its_disk_does_not_show_it() {
     let is_reported = |inherited_index, index| {
         let mut rules = Fixture::new().rules;
         rules.history.inherited_index = inherited_index;
-        let disks = Disks::of([&[101, 22], &[], &[]]);
+        let disks = Disks::of([&[], &[], &[]]);
+        let (entries, snapshot) = (&[(1, 1, 0), (2, 2, 0)], None);
+        let opened = StorageEvent::Submitted { token: 0, hard_state: None, snapshot, entries };
+        rules.check(0, M1, Event::Storage(&opened), &disks);
         rules.hear(0, M1, Fact::Applied { index, revision: 2 }, &disks);
         rules.take().1.iter().any(|it| it.rule == checks::APPLIED_COMMITTED)
     };
     assert!(!is_reported(Some(0), 2));
-    assert!(is_reported(Some(0), 3), "the entry is not in the WAL");
+    assert!(is_reported(Some(0), 3), "the entry is not in its log");
     assert!(is_reported(None, 2), "the first epoch inherits nothing");
 }
 

@@ -9,8 +9,8 @@ use mettle_world::member::Member;
 
 #[cfg(madsim)]
 use crate::model::{Impairment, Model};
+use crate::wal::Durable;
 use crate::wal::log::EntryId;
-use crate::wal::{Durable, WalSource};
 
 /// Name and checksum of each part of a member's applied state.
 pub(crate) type StateParts = Vec<(&'static str, u32)>;
@@ -63,7 +63,6 @@ impl History {
         member: Member,
         fact: Fact,
         durable: &mut Durable,
-        media: &dyn WalSource,
     ) {
         let is_inside = !self.outsiders.contains_key(&member);
         match fact {
@@ -86,14 +85,6 @@ impl History {
                 self.committed.entry(index).or_insert(commit).reports += 1;
             }
             Fact::Applied { index, revision } => {
-                // A forced member appends and commits the removal of its peers before Raft starts. If its disk
-                // lies about syncs, those entries are only in the page cache.
-                if let Some(inherited) = self.inherited_index.filter(|it| index > *it)
-                    && self.committed.is_empty()
-                {
-                    let last = durable.readable(media, member).map_or(0, |it| it.log.last);
-                    self.inherited_index = Some(inherited.max(last));
-                }
                 self.applied_by.insert(member, (index, revision));
                 if self.may_apply(index) && self.arbiter != Some(member) {
                     self.applied.entry(index).or_insert((revision, member));
@@ -124,6 +115,14 @@ impl History {
     /// Returns the highest index that was reported as committed in the epoch, or 0.
     pub(crate) fn last_committed(&self) -> u64 {
         self.committed.last_key_value().map_or(0, |(index, _)| *index)
+    }
+
+    /// Notes the end of the log with which a member starts Raft. A forced member has already committed the removal of
+    /// its peers by then, and its disk may not show those entries: it may lie about syncs, or be damaged.
+    pub(crate) fn starts_with(&mut self, last_index: u64) {
+        if self.committed.is_empty() {
+            self.inherited_index = self.inherited_index.map(|it| it.max(last_index));
+        }
     }
 
     /// Returns whether an entry is committed, or may have been before the epoch.
