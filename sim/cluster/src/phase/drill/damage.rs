@@ -136,7 +136,7 @@ impl Drill {
         self.verify().await?;
         self.write().await?;
         let (fault, disks) = (self.operator.fault, self.disks().clone());
-        let marker = newest.marker().unwrap_or_default();
+        let marker = newest.value(super::writes::MARKER).unwrap_or_default();
         let valid = self.valid_bytes(member);
         if self.one_in(3)
             || !disks.with(member, |it, now_ns| corrupt_before(it, now_ns, fault, marker, valid))
@@ -146,6 +146,8 @@ impl Drill {
         } else if self.one_in(2) {
             self.step(format!("corrupt the WAL of {member}, and delete its state"));
             disks.lose(fault, member, FileClass::State);
+            // That also deletes the record of an earlier force, so the flag would be refused.
+            self.operator.set_force(member, false);
         } else {
             self.step(format!("corrupt the WAL of {member}"));
         }
