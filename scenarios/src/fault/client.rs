@@ -2,7 +2,7 @@
 //!
 //! They affect the clients that are connected to the target members.
 
-use mettle_kinds::released;
+use mettle_kinds::{released, window};
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -41,6 +41,7 @@ pub(super) static FAMILY: Family = Family {
         &RECONNECT_ELSEWHERE,
         &OVERLOAD,
         &Kind::of(&released::WRITE_BURST),
+        &Kind::of(&window::HOLD_WINDOW),
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Client),
 };

@@ -133,8 +133,8 @@ static SNAPSHOT_SAVE: Kind = Kind {
 
 static SNAPSHOT_RESTORE: Kind = Kind {
     word: "snapshot_restore",
-    about: "Restores a snapshot on a spare machine, which loses power and must then serve the saved keys. Restoring a \
-            copy with a flipped bit must fail.",
+    about: "Restores a snapshot on a spare machine, which loses power and must then serve the keys, history, \
+            leases, users and roles of its source. Restoring a copy with a flipped bit must fail.",
     effect: "the spare machine responded",
     lasts: Lasts::Instant,
     needs: &[Need::OneHistory],

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use mettle_kinds::window::WINDOWS;
+
 use super::{Group, Kind, MemberState, Trigger, all};
 
 const HEAD: &str = "\
@@ -58,8 +60,24 @@ pub fn page() -> String {
         }
         page.push_str(&row(kind));
     }
+    page.push_str(WINDOWS_HEAD);
+    page.extend(WINDOWS.iter().map(|it| {
+        let conflicts = it.conflicts.iter().copied().map(code).collect::<Vec<_>>().join(", ");
+        format!("| `{}` | {} | `{}` | {conflicts} |\n", it.name, it.about, it.probe)
+    }));
     page
 }
+
+const WINDOWS_HEAD: &str = "
+## Windows
+
+A window is a place where the server acts on what it read before a wait, or gives up on a call that may yet succeed. \
+`hold_window` keeps the tasks in it waiting. In a `during_` window it makes their calls time out instead, and delays \
+the commit until the conflicting request is sent. The conflicts `policy`, `lock` and `proxy` need `access = true`.
+
+| window | what has just happened | probe | conflicts that reach it |
+|---|---|---|---|
+";
 
 const MAINTENANCE: &str = "These actions combine with all faults and workloads. One that may lose writes starts a new \
 [epoch](../simulator.md#epochs).\n\n";

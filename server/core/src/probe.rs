@@ -1,5 +1,7 @@
 //! The `probe!`, `planted!` and `threshold!` macros, built on the [hook](mettle_platform::hook), and the probe names.
 
+mod window;
+
 pub use mettle_platform::hook::*;
 #[cfg(test)]
 pub use tests::reached;
@@ -186,6 +188,17 @@ pub const NAMES: &[&str] = &[
     "watcher reads the value before from the store",
     "watchers are given one response at a time",
     "watchers wait for the next read of history",
+    "window after authorization",
+    "window after lease lookup",
+    "window after password check",
+    "window after proposal",
+    "window after proxy check",
+    "window after read index",
+    "window after store read",
+    "window before lease change",
+    "window before proposal",
+    "window during lease change",
+    "window during proposal",
     "write refused for want of space",
 ];
 

@@ -99,11 +99,14 @@ pub(super) async fn authorize<'a>(
     // In this order, so that the policy is not older than its confirmation.
     let is_unconfirmed = node.has_unconfirmed_policy();
     let policy = Arc::clone(node.store().auth().policy());
-    if !policy.is_enabled && !is_unconfirmed {
-        return Ok(Permit { node, credentials, caller: Caller::default(), policy });
-    }
-    // Boxed so that this large future does not enlarge the future of every request.
-    Box::pin(enforce(node, credentials, call)).await
+    let permit = if policy.is_enabled || is_unconfirmed {
+        // Boxed so that this large future does not enlarge the future of every request.
+        Box::pin(enforce(node, credentials, call)).await?
+    } else {
+        Permit { node, credentials, caller: Caller::default(), policy }
+    };
+    mettle_core::window!("window after authorization");
+    Ok(permit)
 }
 
 async fn enforce<'a>(

@@ -41,6 +41,7 @@ pub(super) async fn read<T: Send + 'static>(
         let found;
         (found, work) = reading(&node.platform().disk, move || (work(&store), work)).await;
         if let Some(answer) = trusted(node, found).await? {
+            mettle_core::window!("window after store read");
             return Ok(answer);
         }
     }

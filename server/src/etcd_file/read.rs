@@ -13,6 +13,7 @@ use sha2::{Digest as _, Sha256};
 use super::history::{Member, stored_member};
 use super::{KEY, LEASE, LeaseRecord, MEMBERS, META, auth};
 use crate::bolt::{File, ReadError, Source};
+use crate::planted;
 
 /// The size of a bbolt file is a multiple of this, so a remainder of 32 bytes indicates a trailing SHA-256.
 const SECTOR_BYTES: u64 = 512;
@@ -79,7 +80,11 @@ impl<S: Source> Reader<S> {
             check_hash(&source, bytes)?;
         }
         let file = File::open(source)?;
-        let auth = if waived.auth { Policy::default() } else { auth::read(&file)? }.into();
+        let mut policy = if waived.auth { Policy::default() } else { auth::read(&file)? };
+        if planted!("restore_disables_auth") {
+            policy.is_enabled = false;
+        }
+        let auth = policy.into();
         let mut summary = Summary { revision: 1, compact_revision: -1, ..Summary::default() };
         let mut consistent_index = 0;
         file.items(META, &mut |key, value| {

@@ -17,6 +17,7 @@ mod parameter;
 mod registry;
 pub mod released;
 mod step;
+pub mod window;
 
 pub use declaration::{ANY_RUNNING, Declaration, Family, Targets};
 pub use group::{Group, UnknownGroup};

@@ -183,7 +183,7 @@ const BESIDE_NEIGHBOUR: Declaration = Declaration {
 /// The fault id of the epilogue's tests and of the faults that they inject, whether or not the plan has an [`EPILOGUE`].
 pub const EPILOGUE_ID: u32 = u32::MAX - 2;
 
-pub(crate) static ALL: [&Declaration; 10] = [
+pub(crate) static ALL: [&Declaration; 11] = [
     &FREEZE_THREAD,
     &SUSPEND_UNEVENLY,
     &WRITE_BURST,
@@ -194,4 +194,5 @@ pub(crate) static ALL: [&Declaration; 10] = [
     &EPILOGUE,
     &NEIGHBOUR_ADDS,
     &NEIGHBOUR_FLAGS,
+    &crate::window::HOLD_WINDOW,
 ];

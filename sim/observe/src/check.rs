@@ -32,6 +32,7 @@ mod own_term_commits;
 mod power_loss;
 mod promises;
 mod protocol;
+mod tables;
 mod timeouts;
 mod wal_seal;
 

@@ -5,12 +5,14 @@ mod membership;
 mod polled;
 mod queries;
 mod spares;
+mod windows;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use madsim::task::NodeId;
+use mettle_kinds::window;
 use mettle_platform::BoxFuture;
 use mettle_platform::hook::{self, Fact, Hook, MemberStatus, RaftEvent, StatePart, TracedMessage};
 use mettle_scenarios::fault::{MemberState, Trigger};
@@ -22,6 +24,7 @@ use mettle_world::member::Member;
 use mettle_world::sabotaged;
 use mettle_world::trace::Topic;
 
+pub use self::windows::Gate;
 use crate::check::{Event, ReportedFact};
 use crate::model::Model;
 use crate::recovery::{self, Recovery, Source};
@@ -271,6 +274,9 @@ fn enters(waited: &RunEvent, entered: StateSet) -> bool {
 
 impl Hook for Observer {
     fn probe(&self, name: &'static str) {
+        if name.starts_with(window::PROBE_PREFIX) {
+            return self.reach_window(name);
+        }
         let Some(member) = self.current_member() else { return self.spare_probe(name) };
         // Probes are frequent, so look up the name only if it is printed.
         let shown = std::fmt::from_fn(|f| f.write_str(probes::name(name)));
@@ -405,7 +411,11 @@ impl Hook for Observer {
     }
 
     fn stall(&self, task: &'static str) -> Option<BoxFuture<'static, ()>> {
-        self.take_stall(task)
+        if task.starts_with(window::PROBE_PREFIX) {
+            self.take_hold(task)
+        } else {
+            self.take_stall(task)
+        }
     }
 
     fn alteration(&self) -> Option<StatePart> {

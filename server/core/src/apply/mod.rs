@@ -17,6 +17,8 @@ use crate::{planted, probe};
 
 mod authorize;
 mod batch;
+#[cfg(madsim)]
+mod sim_report;
 #[cfg(test)]
 mod tests;
 
@@ -74,7 +76,11 @@ impl Batch {
             let mut timer = store.meters.as_deref().map(Meters::batch);
             for (mark, decoded) in &self.decoded {
                 let answered = outcome.answers.len();
+                #[cfg(madsim)]
+                let report = sim_report::Report::begin(writer, decoded);
                 apply_entry(writer, *mark, decoded, &mut outcome)?;
+                #[cfg(madsim)]
+                report.send(writer, *mark, decoded, outcome.answers.get(answered));
                 if let Some(timer) = &mut timer
                     && let Some((_, result)) = outcome.answers.get(answered)
                     && let DecodedEntry::Command(command) | DecodedEntry::Members(_, command) =

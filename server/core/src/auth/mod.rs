@@ -60,6 +60,12 @@ impl AuthState {
         self.is_used().then(digests)
     }
 
+    /// Returns the log index and the user of each token.
+    #[cfg(madsim)]
+    pub(crate) fn logins(&self) -> impl Iterator<Item = (u64, &str)> {
+        self.tokens.logins.iter().map(|(index, login)| (*index, &*login.user))
+    }
+
     /// Returns the state after `change`.
     pub fn changed(&self, change: &AuthChange) -> Result<AuthState, Rejected> {
         let policy = Arc::new(self.policy.changed(change)?);

@@ -53,7 +53,7 @@ impl fmt::Display for SimpleToken {
 /// The registered logins by log index. Expiry is local to each member, so entries leave only by revocation or eviction.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Tokens {
-    logins: BTreeMap<u64, Arc<Login>>,
+    pub(super) logins: BTreeMap<u64, Arc<Login>>,
     #[serde(skip)]
     digest: Cached<u32>,
 }

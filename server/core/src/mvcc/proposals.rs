@@ -81,6 +81,15 @@ impl Proposals {
         })
     }
 
+    /// Returns the rows of [`probe::Tables::proposals`], except the one that the simulator may have added.
+    #[cfg(madsim)]
+    pub(crate) fn rows(&self) -> impl Iterator<Item = (u64, (u64, Vec<(u64, u64)>))> {
+        self.0.iter().filter(|it| *it.0 != u64::from(probe::ALTERED_ID)).map(|(&member, window)| {
+            let ranges = window.ranges.iter().map(|(first, last)| (*first, *last));
+            (member, (window.boot, std::iter::once((0, window.low)).chain(ranges).collect()))
+        })
+    }
+
     /// Asserts the invariants of a table that was loaded from a file.
     pub(crate) fn check_invariants(&self) {
         self.0.values().for_each(Window::check_invariants);

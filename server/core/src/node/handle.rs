@@ -142,8 +142,10 @@ impl Handle {
     pub async fn read_index(&self) -> Result<(), NodeError> {
         let (reply, answer) = oneshot::channel();
         let read = self.ask(Event::Read { reply }, answer).await.and_then(|read| read);
-        read.inspect(|()| self.0.policy_age.confirm())
-            .inspect_err(|error| self.0.metrics.read_failed(*error))
+        read.inspect_err(|error| self.0.metrics.read_failed(*error))?;
+        self.0.policy_age.confirm();
+        crate::window!("window after read index");
+        Ok(())
     }
 
     /// Transfers leadership to `to`, and waits until `to` is the leader.

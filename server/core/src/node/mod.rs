@@ -47,6 +47,7 @@ pub mod reads;
 mod shutdown;
 pub mod storage;
 mod tasks;
+mod timeout_window;
 pub mod wait_reasons;
 pub mod watch_sync;
 

@@ -24,7 +24,8 @@ fn every_listed_probe_name_is_used() {
     for source in ["src", "../src"] {
         sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(source), &mut texts);
     }
-    let sites = texts.split("probe!(\"").skip(1).filter_map(|rest| rest.split_once("\")"));
+    let texts = texts.replace("window!(", "probe!(");
+    let sites = texts.split("probe!(\"").skip(1).filter_map(|rest| rest.split_once('"'));
     let used: Vec<&str> = sites.map(|(name, _)| id(name)).collect();
     for name in NAMES {
         assert!(used.contains(name), "no probe! uses the name {name}");

@@ -25,6 +25,11 @@ pub fn alteration() -> Option<StatePart> {
     HOOK.get()?.alteration()
 }
 
+/// Returns a future that completes when the simulator releases the calling task, if it holds the window `probe`.
+pub fn held(probe: &'static str) -> Option<crate::BoxFuture<'static, ()>> {
+    HOOK.get()?.stall(probe)
+}
+
 /// Wraps the task named `task`, so that the simulator can stall it whenever it is about to run.
 pub fn stallable<T>(task: &'static str, work: impl Future<Output = T>) -> impl Future<Output = T> {
     let (mut work, mut stall) = (Box::pin(work), None);

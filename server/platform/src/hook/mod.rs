@@ -7,13 +7,15 @@ mod faults;
 mod raft_events;
 mod status;
 mod storage_events;
+mod tables;
 
 use std::sync::OnceLock;
 
-pub use faults::{ALTERED_ID, StatePart, alteration, stallable, threshold};
+pub use faults::{ALTERED_ID, StatePart, alteration, held, stallable, threshold};
 pub use raft_events::{MessageKind, MessageSummary, RaftEvent, RaftState, talk};
 pub use status::{Follower, MemberStatus, TracedMessage, is_watched, said, stands};
 pub use storage_events::{StorageEvent, storage, true_time_ns};
+pub use tables::{TableCommand, Tables};
 
 /// The simulator's callbacks. "The member" below is the member on whose task the callback runs.
 pub trait Hook: Send + Sync {
@@ -31,6 +33,7 @@ pub trait Hook: Send + Sync {
         false
     }
     /// Returns a future that the member's task named `task` must await before it runs again, if it is to stall.
+    /// `task` may also be the probe of a window that the task has reached.
     fn stall(&self, _task: &'static str) -> Option<crate::BoxFuture<'static, ()>> {
         None
     }

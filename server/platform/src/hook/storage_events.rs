@@ -1,6 +1,6 @@
 //! What a member stores and promises, which the simulator compares with what a restart or a new leader would find.
 
-use super::HOOK;
+use super::{HOOK, TableCommand, Tables};
 
 /// One event in a member's storage or lease table.
 #[derive(Clone, Copy, Debug)]
@@ -32,6 +32,19 @@ pub enum StorageEvent<'a> {
     Step(&'static str),
     /// An applied index, with the name and checksum of each part of the state at that index.
     State(u64, &'a [(&'static str, u32)]),
+    /// The member applied an entry.
+    Applied {
+        /// The entry's index and term.
+        entry: (u64, u64),
+        /// The proposer, its boot, and the proposal's sequence number.
+        proposal: Option<(u64, u64, u64)>,
+        /// What the entry asks of the tables.
+        command: &'a TableCommand,
+        /// The tables before the entry.
+        before: &'a Tables,
+        /// The tables after the entry.
+        after: &'a Tables,
+    },
     /// An entry granted a lease, or changed its checkpoint.
     LeaseStored {
         /// The entry's index.

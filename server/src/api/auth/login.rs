@@ -23,6 +23,7 @@ pub(super) async fn log_in(
             if !matches.ok_or(Refusal::TooManyRequests)? {
                 return Err(AuthError::AuthFailed.into());
             }
+            mettle_core::window!("window after password check");
             // The policy may have changed meanwhile, so read it again. Verify again only if the password changed.
             verified = Some(hash);
             continue;

@@ -13,6 +13,8 @@ mod admin;
 mod cache;
 mod called;
 mod connection;
+#[cfg(madsim)]
+pub(crate) mod contents;
 mod credentials;
 mod from_wire;
 #[cfg(madsim)]

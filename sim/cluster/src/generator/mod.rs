@@ -20,6 +20,8 @@ mod invalid;
 mod keys;
 mod large_txn;
 mod lease;
+#[cfg(madsim)]
+pub(crate) mod leased_key;
 mod neighbourhood;
 mod operation;
 pub(crate) mod paging;

@@ -16,6 +16,8 @@ mod evidence;
 mod expiry_races;
 #[cfg(madsim)]
 mod invalid_requests;
+#[cfg(madsim)]
+mod key_races;
 mod keys;
 mod operation_counts;
 #[cfg(madsim)]
@@ -24,6 +26,8 @@ mod other_protocols;
 mod proxy;
 #[cfg(madsim)]
 mod proxy_reads;
+#[cfg(madsim)]
+mod race;
 mod racing;
 #[cfg(madsim)]
 mod request_sizes;
@@ -67,6 +71,8 @@ const ALL: &[Workload] = &[
     slow_readers::WORKLOAD,
     #[cfg(madsim)]
     request_sizes::WORKLOAD,
+    #[cfg(madsim)]
+    key_races::WORKLOAD,
 ];
 
 /// A kind of client.

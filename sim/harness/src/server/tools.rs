@@ -88,7 +88,7 @@ impl Tools for ServerTools {
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'static, Result<(), String>> {
         let mut access = AccessConfig::default();
-        if let Placement::Drill(..) = settings.placement {
+        if let Placement::Drill(..) | Placement::Alone = settings.placement {
             access.auth = AuthConfig { bcrypt_cost: 4, trusts_common_name: true, ..access.auth };
         }
         let member = super::run(configure(settings), access, platform, stop);

@@ -13,6 +13,7 @@ use super::Observer;
 #[derive(Default)]
 pub(super) struct Internal {
     stalls: Vec<Stall>,
+    pub(super) holds: Vec<super::windows::Hold>,
     alterations: BTreeMap<Member, StatePart>,
     /// The members whose state is altered. Their digests are expected to differ.
     pub(super) altered: BTreeSet<Member>,

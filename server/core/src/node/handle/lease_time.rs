@@ -41,7 +41,9 @@ impl Handle {
                 }
             }
         };
-        timeout(&**clock, self.request_timeout(), answered).await.map_err(|_| NodeError::Timeout)
+        let time = timeout(&**clock, self.request_timeout(), answered).await;
+        crate::window!("window after lease lookup");
+        time.map_err(|_| NodeError::Timeout)
     }
 
     /// Forwards the request to `leader`. Returns `None` if the request fails or the leader changes.

@@ -9,6 +9,7 @@ use crate::log::log;
 use crate::meters::Operation;
 use crate::node::event::{NodeError, Proposal};
 use crate::node::flow::inbox_budget;
+use crate::node::timeout_window::timeout_window;
 use crate::probe;
 
 impl Handle {
@@ -57,15 +58,17 @@ impl Handle {
         caller: Caller,
         body: &Body,
     ) -> Result<Result<Applied, Rejected>, NodeError> {
+        crate::window!("window before proposal");
         let draft = Draft::new(caller.header(ProposalId::default()), body);
         let (reply, answer) = oneshot::channel();
         let timer = self.0.meters.request(Operation::of(body));
         let _pending = self.0.metrics.proposals_pending.enter();
         let answer = match inbox_budget::proposed(&self.0.proposed, Proposal { draft, reply }) {
-            Ok(event) => self.ask(event, answer).await,
+            Ok(event) => timeout_window!("window during proposal", self.ask(event, answer)),
             Err(error) => Err(error),
         };
         timer.finish(matches!(answer, Ok(Ok(_))));
+        crate::window!("window after proposal");
         answer.and_then(|answer| answer).inspect_err(|_| self.0.metrics.proposals_failed.add(1))
     }
 }

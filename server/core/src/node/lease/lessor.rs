@@ -27,6 +27,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::command::{LeaseExpire, LeaseNote, LeaseVersion, Proposable};
 use crate::consensus::types::Term;
 use crate::mvcc::Lease;
+use crate::node::timeout_window::timeout_window;
 use crate::node::{Fatal, Handle};
 use crate::peer::LeaseTime;
 use crate::platform::BoxFuture;
@@ -267,7 +268,9 @@ impl Lessor {
             self.unsure.extend(ids.iter().map(|id| (*id, number)));
         }
         self.proposed.push(Box::pin(async move {
-            let is_known = node.propose(what).await.is_ok();
+            crate::window!("window before lease change");
+            let result = timeout_window!("window during lease change", node.propose(what));
+            let is_known = result.is_ok();
             Done { number, ids, is_known, asks }
         }));
     }
@@ -278,6 +281,9 @@ impl Lessor {
         // Planted bug: a lease whose expiry failed stays in `ending`, so the expiry is never retried.
         if planted!("failed_expiry_not_retried") && !is_known {
             return;
+        }
+        if planted!("timed_out_expiry_forgotten") && !is_known {
+            self.unsure.retain(|id, last| !ids.contains(id) || *last > number);
         }
         for id in &ids {
             if self.ending.get(id) == Some(&number) {

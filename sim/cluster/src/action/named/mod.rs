@@ -5,6 +5,8 @@
 
 #[cfg(madsim)]
 mod freeze_thread;
+#[cfg(madsim)]
+mod hold_window;
 mod phase_requests;
 #[cfg(madsim)]
 mod request_burst;

@@ -3,11 +3,7 @@
 //! Most requests depend on a write that another member has just acknowledged, so a stale response shows in the history.
 
 use futures_util::future::{join, join_all};
-use mettle_checker::history::{
-    Blob, DeleteRangeRequest, LeaseGrantRequest, LeaseLeasesRequest, LeaseRequest,
-    LeaseTimeToLiveRequest, Operand, PutRequest, RangeRequest, Request, RequestOp, TxnRequest,
-    WatchCreateRequest,
-};
+use mettle_checker::history::{LeaseGrantRequest, Request};
 use mettle_excuses::table::REPLACED_DATA;
 use mettle_kinds::released::REQUEST_BURST;
 use mettle_observe::model::Impairment;
@@ -21,64 +17,12 @@ use crate::action::registry::register;
 use crate::client::{Act, Client, Credentials, TimedAct, WatchSession};
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
-use crate::generator::build;
+use crate::generator::leased_key::{DELETES, LeasedKey, READS, Template, WRITES};
 
 register!(REQUEST_BURST => burst);
 
-/// A key and its lease, and the revision of its write, or 0 if that is unknown.
-struct Written {
-    key: Blob,
-    id: i64,
-    revision: i64,
-}
-
-type Template = fn(&Written) -> Request;
-
 /// The requests, in groups that share a key. Those of a group are concurrent.
-const REQUESTS: [&[Template]; 3] = [
-    &[
-        |it| Request::Range(it.get()),
-        |it| Request::Range(RangeRequest { serializable: true, ..it.get() }),
-        |it| Request::Range(RangeRequest { revision: it.revision, ..it.get() }),
-        |it| it.if_unchanged(RequestOp::Range(it.get())),
-        |it| Request::LeaseKeepAlive(LeaseRequest { id: it.id }),
-        |it| Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id: it.id, keys: true }),
-        |_| Request::LeaseLeases(LeaseLeasesRequest {}),
-    ],
-    &[
-        |it| Request::Put(PutRequest { prev_kv: true, ..it.put("put") }),
-        |it| it.if_unchanged(RequestOp::Put(it.put("swap"))),
-        |it| Request::LeaseGrant(LeaseGrantRequest { id: -it.id, ttl: 1 }),
-    ],
-    &[
-        |it| {
-            Request::DeleteRange(DeleteRangeRequest {
-                key: it.key.clone(),
-                prev_kv: true,
-                ..Default::default()
-            })
-        },
-        |it| Request::LeaseRevoke(LeaseRequest { id: it.id }),
-    ],
-];
-
-impl Written {
-    fn get(&self) -> RangeRequest {
-        build::get(self.key.clone())
-    }
-
-    fn put(&self, name: &str) -> PutRequest {
-        PutRequest {
-            lease: self.id,
-            ..build::put(self.key.clone(), format!("{name}.{:x}", self.id).into())
-        }
-    }
-
-    fn if_unchanged(&self, op: RequestOp) -> Request {
-        let compare = vec![build::equals(self.key.clone(), Operand::ModRevision(self.revision))];
-        Request::Txn(TxnRequest { compare, ..build::txn(vec![op]) })
-    }
-}
+const REQUESTS: [&[Template]; 3] = [READS, WRITES, DELETES];
 
 struct Burst<'a> {
     run: &'a RunContext,
@@ -124,7 +68,7 @@ impl Burst<'_> {
         let (deadline_ns, end_ns) =
             (run.spec.traffic.deadline_ns, planned.at_ns + planned.duration_ns);
         let id = 1 + stream.below(1 << 62) as i64;
-        let mut written = Written { key: format!("burst/{id:x}").into(), id, revision: 0 };
+        let mut written = LeasedKey::new("burst", id);
         let (mut client, put) = (self.client.beside(), written.put("first"));
         let (done, revision) = tokio::sync::oneshot::channel();
         let write = async move {
@@ -163,12 +107,11 @@ impl Burst<'_> {
     }
 
     /// Watches from a revision that the member may not have applied, and asks for its progress.
-    async fn watch(&self, written: &Written, until_ns: u64) {
-        let (spec, key, start_revision) = (&self.run.spec, written.key.clone(), written.revision);
-        let watch = WatchCreateRequest { key, start_revision, prev_kv: true, ..Default::default() };
+    async fn watch(&self, written: &LeasedKey, until_ns: u64) {
+        let spec = &self.run.spec;
         let mut session = WatchSession::of(
             self.member,
-            watch,
+            written.watch(),
             until_ns.min(spec.duration_ns),
             spec.traffic.deadline_ns,
         );

@@ -50,6 +50,7 @@ pub(super) async fn run(
     act: OperatorAction,
 ) {
     let span = run.fault_begins(planned, resolved);
+    #[cfg(madsim)]
     let mut to_restore = None;
     let mut operator = Operator::of(run, planned.id);
     let is_done = match act {
@@ -59,8 +60,9 @@ pub(super) async fn run(
         OperatorAction::AlarmCorrupt => operator.alarm(AlarmType::Corrupt, planned, resolved).await,
         OperatorAction::Compact => operator.compact(resolved.group[0]).await,
         OperatorAction::SnapshotSave => operator.back_up(resolved.group[0]).await.is_some(),
+        #[cfg(madsim)]
         OperatorAction::SnapshotRestore => {
-            to_restore = operator.back_up(resolved.group[0]).await;
+            to_restore = operator.back_up_for_restore(resolved.group[0]).await;
             false
         }
         #[cfg(madsim)]
@@ -79,11 +81,9 @@ pub(super) async fn run(
     }
     run.fault_ends(planned, span);
     // The restore runs on a spare machine after the fault has ended, so that it causes no exemption.
-    if let Some(saved) = to_restore {
-        #[cfg(madsim)]
-        snapshot_restore::run(run, planned, &saved).await;
-        #[cfg(not(madsim))]
-        unreachable!("cannot restore a snapshot of {} bytes on real processes", saved.len());
+    #[cfg(madsim)]
+    if let Some(backup) = to_restore {
+        Box::pin(operator.check_restore(backup)).await;
     }
     #[cfg(madsim)]
     if act.changes_members() && !run.spec.is_replica(resolved.group[0].into()) {

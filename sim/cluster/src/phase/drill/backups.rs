@@ -6,10 +6,10 @@ use mettle_scenarios::time::SECOND;
 use mettle_world::disk::FileClass;
 use mettle_world::member::Member;
 
-use super::contents::Contents;
 use super::process::Stop;
 use super::{Drill, MACHINES, Outcome, with_urls};
 use crate::action::operator::oracle::{Directory, Node};
+use crate::client::contents::Contents;
 use crate::client::{NO_DEADLINE, snapshot};
 use crate::target::RestoreOptions;
 

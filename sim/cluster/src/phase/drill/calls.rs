@@ -1,6 +1,5 @@
 //! How a drill calls its members: outside the history, and with one time limit for several calls.
 
-use mettle_checker::history::{Header, Request};
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 use tonic::Status;
@@ -8,21 +7,7 @@ use tonic::Status;
 use super::process::POLL_NS;
 use super::{Drill, Outcome};
 use crate::action::operator::oracle;
-use crate::client::{Client, NO_DEADLINE, Rpc};
-
-/// The operator's client, and the member that it calls.
-#[derive(Clone, Copy)]
-pub(super) struct Endpoint<'a>(pub(super) &'a Client, pub(super) Member);
-
-impl Endpoint<'_> {
-    pub(super) async fn call<R: Rpc>(self, request: R) -> Result<R::Response, Status> {
-        self.0.rpc(self.1, request, NO_DEADLINE).await
-    }
-
-    pub(super) async fn write(self, request: Request) -> Result<Header, Status> {
-        Ok(self.0.call_unrecorded(self.1, request, NO_DEADLINE).await?.header().unwrap_or_default())
-    }
-}
+use crate::client::contents::Endpoint;
 
 impl Drill {
     pub(super) fn at(&self, member: Member) -> Endpoint<'_> {

@@ -6,7 +6,6 @@
 
 mod backups;
 mod calls;
-mod contents;
 mod damage;
 mod draws;
 mod force;
@@ -39,12 +38,12 @@ use super::{Phase, Stage};
 use crate::action::operator::Operator;
 use crate::action::operator::machines::Spares;
 use crate::action::operator::oracle::{Directory, Node, Situation};
+use crate::client::contents::Contents;
 use crate::client::{Client, ClientProcesses, Credentials};
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 use crate::target::DrillSettings;
 use crate::transcript::Writer;
-use contents::Contents;
 use draws::Draws;
 use process::Stop;
 
@@ -141,7 +140,7 @@ impl Drill {
         let settings = DrillSettings {
             boot: 0,
             election: Duration::from_nanos(election_ns),
-            lease_checkpoint: contents::CHECKPOINT,
+            lease_checkpoint: writes::CHECKPOINT,
             learners_max: MEMBERS_MAX as u32,
             is_strict,
             is_arbiter: false,

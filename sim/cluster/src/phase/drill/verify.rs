@@ -11,10 +11,10 @@ use mettle_world::host::peer_url;
 use mettle_world::member::Member;
 use tonic::{Code, Status};
 
-use super::contents::Contents;
 use super::process::Stop;
 use super::{Drill, Outcome};
 use crate::action::operator::oracle::{Directory, Expected, NEEDS_OPERATOR, REMINDER_NS, Row};
+use crate::client::contents::Contents;
 use crate::show::Show as _;
 
 /// Part of the error with which a member restarts itself for a repair.
@@ -134,7 +134,7 @@ impl Drill {
     }
 
     pub(super) async fn read(&mut self, member: Member) -> Outcome<Contents> {
-        let read = async |it: &Drill| it.within(3 * SECOND, Contents::read(it.at(member))).await;
+        let read = async |it: &Drill| it.within(3 * SECOND, Contents::read(it.at(member), 0)).await;
         self.retry(MUST_SERVE, &format!("{member} does not return its contents"), read).await
     }
 
@@ -195,7 +195,9 @@ impl Drill {
     /// Checks that a member's files still hold the latest write of `contents`, which its cluster may lack.
     pub(super) fn check_kept(&self, member: Member, contents: &Contents) -> Outcome {
         let has_keys = self.situation.nodes[&member].role != Role::Arbiter;
-        let Some(marker) = contents.marker().filter(|_| has_keys) else { return Ok(()) };
+        let Some(marker) = contents.value(super::writes::MARKER).filter(|_| has_keys) else {
+            return Ok(());
+        };
         self.run.count_case(checks::LAST_COPY);
         let image = self.operator.copy(member);
         let is_it = |bytes: &[u8]| bytes[0] == marker[0] && bytes == marker;

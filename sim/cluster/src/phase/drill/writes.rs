@@ -13,12 +13,16 @@ use mettle_world::member::Member;
 use mettle_world::stream::Stream;
 use tonic::Status;
 
-use super::calls::Endpoint;
-use super::contents::MARKER;
 use super::{Drill, Outcome};
 use crate::action::operator::oracle::Directory;
 use crate::client::accounts::{APP, ROOT, add_user, grant, password, permission};
+use crate::client::contents::Endpoint;
 use crate::generator::build;
+
+/// The key that gets a unique value with each group of writes.
+pub(super) const MARKER: &str = "marker";
+/// The interval between checkpoints of a lease's remaining TTL.
+pub(super) const CHECKPOINT: std::time::Duration = std::time::Duration::from_secs(4);
 
 /// Longer than the server's own timeout, so that no write is left in flight (ns).
 const CALL_NS: u64 = 10 * SECOND;

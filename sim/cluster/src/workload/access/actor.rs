@@ -90,7 +90,12 @@ impl Actor {
 
     /// Returns an actor on a host without a certificate, which may use the proxy.
     pub(super) fn on(&self, host: ClientNumber) -> Actor {
-        Actor { client: self.run.workload_client(host), is_root: false, ..self.root() }
+        self.using(self.run.workload_client(host))
+    }
+
+    /// Returns an actor that calls through `client`, which has no certificate.
+    pub(super) fn using(&self, client: Client) -> Actor {
+        Actor { client, is_root: false, ..self.root() }
     }
 
     pub(super) fn shared(&self) -> MutexGuard<'_, Shared> {

@@ -15,6 +15,8 @@ mod conditions;
 mod contenders;
 mod contest;
 mod locks;
+#[cfg(madsim)]
+mod races;
 mod requests;
 mod tenant;
 mod tokens;
@@ -79,7 +81,10 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
                 let clients = queues
                     .iter()
                     .map(|(host, queue)| operate(root.on(ClientNumber::auxiliary(*host)), queue));
-                clients.collect::<FuturesUnordered<_>>().count().await;
+                let clients = clients.collect::<FuturesUnordered<_>>().count();
+                #[cfg(madsim)]
+                let clients = futures_util::future::join(clients, races::run_all(&root));
+                clients.await;
             }
         }
     }));

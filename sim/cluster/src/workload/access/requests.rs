@@ -20,7 +20,7 @@ use crate::client::{Client, Credentials, WatchSession};
 use crate::generator::access::{Action, LeaseCall};
 use crate::generator::build;
 
-fn key(slot: u8, name: &str) -> String {
+pub(super) fn key(slot: u8, name: &str) -> String {
     format!("{}/{name}", slot_range(slot)[0])
 }
 
@@ -78,17 +78,21 @@ impl Actor {
         let (what, call_ns, started_ns) =
             (describe(&request), self.now_ns(), self.started_ns(self.member));
         let result = self.send(request).await;
+        let policy_ns = self.policy_behind(&result);
         let since_ns = match &result {
             _ if !matches!(action, Action::Range { serializable: true, .. }) => call_ns,
             _ if self.client.is_indirect() => 0,
-            // A member's policy is no older than its keys, nor, if it has any, than its process.
-            Ok(read) => read
-                .header()
-                .and_then(|it| self.policy_at(it.revision))
-                .map_or(0, |ns| ns.max(started_ns)),
-            Err(_) => started_ns,
+            // A member that has keys from after `AuthEnable` also has a policy no older than its process.
+            Ok(_) if policy_ns.is_none() => 0,
+            _ => started_ns,
         };
+        let since_ns = since_ns.max(policy_ns.unwrap_or(0));
         self.decided(&what, needs, since_ns, result).map(drop)
+    }
+
+    /// Returns the time of the oldest policy that may allow a response: the one in force at its header's revision (ns).
+    fn policy_behind(&self, result: &Result<Response, Status>) -> Option<u64> {
+        self.policy_at(result.as_ref().ok()?.header()?.revision)
     }
 
     pub(super) async fn reconnect(&mut self, ms: u16) -> Result<(), Status> {
@@ -132,6 +136,10 @@ impl Actor {
         let before = if is_local { self.catch_up().await } else { None };
         let result = self.send(request).await;
         let since_ns = if is_local { self.current_since(before).await } else { call_ns };
+        // A keep-alive is authorized before its header is read, and reveals no key.
+        let policy_ns =
+            self.policy_behind(&result).filter(|_| !matches!(call, LeaseCall::KeepAlive));
+        let since_ns = since_ns.max(policy_ns.unwrap_or(0));
         let result = match result {
             // A lease that has ended needs no permission.
             Ok(Response::LeaseKeepAlive(it)) if it.ttl <= 0 => Ok(()),
