@@ -15,7 +15,7 @@ use tonic::{Request, Response, Status};
 
 use super::caller::Caller;
 use super::forward::Upstream;
-use super::permission::may_read;
+use super::permission::readable_until;
 use super::state::State;
 
 pub(super) struct Kv(pub(super) Arc<State>);
@@ -59,16 +59,20 @@ impl Kv {
             let is_servable = is_cacheable(request)
                 && cache.range().covers(&range)
                 && cache.is_connected()
-                && cache.reach(cache.written()).await
-                && may_read(caller, &range).await
-                && cache.is_connected();
-            let Some(response) = is_servable.then(|| self.scan(&range, request)).flatten() else {
-                break;
-            };
-            let bytes = response.encoded_len();
+                && cache.reach(cache.written()).await;
+            let allowed = if is_servable { readable_until(caller, &range).await } else { None };
+            let scanned =
+                allowed.filter(|_| cache.is_connected()).and_then(|_| self.scan(&range, request));
+            let Some(response) = scanned else { break };
+            let (bytes, revision) = (response.encoded_len(), response.header.map(|it| it.revision));
             setup.check_response(bytes)?;
             if caller.memory.take(bytes) {
-                return Ok(Some(response));
+                // The cache may have moved on during the check, to keys that were written after a revocation.
+                if revision <= allowed || revision <= readable_until(caller, &range).await {
+                    return Ok(Some(response));
+                }
+                caller.memory.release();
+                break;
             }
             drop(response);
             caller.memory.wait_to_read(&**clock, bytes).await?;

@@ -10,6 +10,7 @@ use tonic::{Code, Status};
 
 use super::caller::Caller;
 use super::forward::Upstream;
+use crate::planted;
 
 /// Returns whether the cluster rejected the caller's credentials or permissions.
 pub(super) fn is_denial(status: &Status) -> bool {
@@ -34,14 +35,19 @@ pub(super) async fn check(
     Ok(checked.into_inner().header.map_or(0, |header| header.revision))
 }
 
-/// Returns whether the caller may read `range` from the cache. If not, or if that is unknown, the read is forwarded.
-pub(super) async fn may_read(caller: &Arc<Caller>, range: &KeyRange) -> bool {
+/// Returns the revision up to which the caller may read `range` from the cache, which is at least the cache's revision at
+/// the call. If there is none, or if that is unknown, the read is forwarded.
+pub(super) async fn readable_until(caller: &Arc<Caller>, range: &KeyRange) -> Option<i64> {
     let state = &caller.state;
     let ask = async {
         // A member that is behind the cache could apply an old policy to newer keys.
         let cached = state.cache.header().revision;
         let checked = check(Arc::clone(caller), range.clone(), Consistency::Serializable).await;
-        checked.is_ok_and(|revision| revision >= cached)
+        mettle_core::window!("window after proxy check");
+        if planted!("proxy_trusts_lagging_member") {
+            return checked.ok().map(|revision| revision.max(cached));
+        }
+        checked.ok().filter(|revision| *revision >= cached)
     };
     if caller.has_token() {
         return ask.await;
@@ -55,5 +61,5 @@ pub(super) async fn may_read(caller: &Arc<Caller>, range: &KeyRange) -> bool {
         }
         Ok(last.1)
     };
-    state.timed(shared).await.unwrap_or(false)
+    state.timed(shared).await.ok()?
 }

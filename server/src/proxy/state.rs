@@ -31,7 +31,7 @@ pub(super) struct State {
     /// Number of permission checks that have started for anonymous reads.
     pub(super) anonymous_checks: AtomicU64,
     /// The number and the result of the last one that has finished.
-    pub(super) last_anonymous_check: Mutex<(u64, bool)>,
+    pub(super) last_anonymous_check: Mutex<(u64, Option<i64>)>,
     /// A position of the cache, and the policy at some time after the cache got there.
     pub(super) policy: watch::Sender<(Position, Policy)>,
     /// Spares idle streams a wake-up for each new position.
