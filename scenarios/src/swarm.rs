@@ -11,8 +11,12 @@ mod leader_churn;
 mod maintenance;
 mod mix;
 mod recoveries;
+mod supply;
+mod triggers;
+mod windows;
 
 pub use features::Feature;
+pub use triggers::Setup;
 
 use mettle_kinds::Declaration;
 
@@ -49,7 +53,8 @@ settings! {
         /// many elections. With half that chance, a member's connections are also reset now and then.
         unrest_permille: u32 = permille(700),
         /// Number of further faults, each of which waits for a state of a member or for a probe. Consecutive seeds
-        /// try every pair of a trigger and a kind of fault before they repeat one.
+        /// walk through the pairs of a trigger and a kind of fault. The plan adds a fault that causes the trigger, or
+        /// takes another trigger if the run cannot have that one.
         aimed: u64 = number(0..=32, 0),
         /// Chance in 1000 that a run is short: faults end after about 5 s, times are a quarter as long, and there are
         /// frequent snapshots. No run is short if a `[[fault]]` may start after 20 s.

@@ -3,6 +3,8 @@
 //! Consecutive seeds walk through all pairs of a trigger and a kind of fault, and repeat none until all were tried. A
 //! sweep thus aims at the pairs that it has not seen, while each plan still depends on its seed alone.
 
+use mettle_kinds::ProcessState;
+
 use super::fault_rules::{rule, with_restart};
 use super::{Swarm, draw, maintenance};
 use crate::fault::{self, Fault, FaultRule, Group, Kind, MemberState, Target, Trigger};
@@ -79,8 +81,14 @@ impl Swarm {
             let kind = abrupt[random.between(0, abrupt.len() as u64 - 1) as usize];
             let second = waiting(kind, 2 * FIRST_ORDINAL + ordinal, Trigger::Fault(name.clone()));
             let (at, delay) = (Draw::exactly(0), SOON[random.between(0, 1) as usize]);
+            let leaves_target = first.fault.kind().meanwhile != ProcessState::Down;
             rules.push(FaultRule { name: Some(name), ..first });
-            rules.extend(second.map(|it| FaultRule { at, delay, nth: Number::One(1), ..it }));
+            rules.extend(second.map(|it| {
+                let is_gone = it.target == Target::Group(Group::Struck)
+                    && !(leaves_target || kind.targets.strikes_stopped);
+                let target = if is_gone { Target::Group(Group::Any) } else { it.target };
+                FaultRule { at, delay, nth: Number::One(1), target, ..it }
+            }));
         }
         rules
     }

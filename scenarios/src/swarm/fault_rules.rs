@@ -1,5 +1,7 @@
 //! Draws the target, schedule and parameters of a swarm fault, and its repeats and follow-up steps.
 
+use mettle_kinds::window::HOLD_WINDOW;
+
 use crate::fault::{
     Between, ClientFault, Fault, FaultRule, Group, Kind, Link, LinkFault, ProcessFault, Target,
 };
@@ -29,6 +31,9 @@ pub(super) const DEPOSING: [&str; 6] =
 /// reads all those values again, so large values would dominate a sweep's CPU time.
 pub(super) const REPEATED_OVERLOAD_BYTES: u32 = 256;
 
+/// The most starts of a repeating operator action. Further ones would find nothing left to do, such as to compact.
+const OPERATOR_REPEATS: u64 = 4;
+
 /// Draws the target, schedule and parameters of a fault of the given kind.
 pub(super) fn rule(
     kind: &'static Kind,
@@ -42,9 +47,14 @@ pub(super) fn rule(
     let target = targets[pick("target", targets.len())];
     let waits = draw("after", 999) < AFTER_ELECTION;
     let is_long = draw("long", 999) < LONG;
-    let fault = among_members(Keys::chosen(&mut |key, count| pick(key, count), probes, |keys| {
-        kind.read(keys)
-    }));
+    let fault = if kind.word == HOLD_WINDOW.name {
+        // Only this conflict is possible with any workload.
+        super::windows::action("keys", |count| pick("window", count))
+    } else {
+        among_members(Keys::chosen(&mut |key, count| pick(key, count), probes, |keys| {
+            kind.read(keys)
+        }))
+    };
     let drawn = |target| FaultRule::drawn(fault.clone(), target, duration_ns, waits);
     let mut rule = drawn(target).or_else(|| drawn(Target::Group(kind.usual_target)))?;
     let is_short = (1..duration_ns / 6).contains(&rule.lasts.max_ns);
@@ -77,6 +87,9 @@ pub(super) fn repeated(
     }
     if let Fault::Client(ClientFault::Overload { bytes, .. }) = &mut rule.fault {
         *bytes = REPEATED_OVERLOAD_BYTES.min(*bytes);
+    }
+    if matches!(rule.fault, Fault::Operator(_)) {
+        rule.times = Some(OPERATOR_REPEATS);
     }
     let longest_ns = rule.lasts.max_ns;
     rule.every = Some(Draw::between(longest_ns + rest.min_ns, longest_ns + rest.max_ns));

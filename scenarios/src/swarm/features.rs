@@ -42,8 +42,8 @@ const KEYS: [(&str, &str); 5] = [
     (
         "held_permille",
         "Chance in 1000 that a run brings about one or two rare states of a member, holds each open with `stall_task`, \
-         and aims a `request_burst` at it, whatever `only` lists. Some of these runs add the directed test \
-         `invalid_member_changes`. Above 0, a swarm with `aimed` faults also disturbs recoveries.",
+         and aims a `request_burst` at it, whatever `only` lists. These runs also get `hold_window` faults, and some \
+         the directed test `invalid_member_changes`. Above 0, a swarm with `aimed` faults also disturbs recoveries.",
     ),
     (
         "drill_permille",

@@ -9,7 +9,7 @@ use crate::fault::MemberState::{self, Candidate, NewLeader, SendingSnapshot, Sta
 use crate::fault::Task::{
     self, Applier, Lessor, PeerLink, SnapshotReceiver, SnapshotSender, WalWriter, WatchHub,
 };
-use crate::fault::{self, FaultRule, ProcessFault, Target, Trigger};
+use crate::fault::{self, FaultRule, Link, ProcessFault, Target, Trigger};
 use crate::settings::{Random as _, Sources};
 use crate::time::{Draw, SECOND};
 use Order::{AtProbe, AtState, StallFirst};
@@ -40,10 +40,10 @@ const STATES: &[State] = &[
     ("transfer", "move_leader", Leader, StallFirst(Follower), STORAGE),
     ("overwritten-log", "partition", Leader, AtProbe("consensus conflicting entries cut"), STORAGE),
     ("catch-up", "kill", Any, AtState(Starting), &[Applier, Applier, WalWriter]),
-    ("snapshot-sent", "kill", Follower, AtState(SendingSnapshot), &[SnapshotSender]),
-    ("snapshot-chunk", "partition", Follower, AtProbe("snapshot takes another chunk"), &[SnapshotReceiver]),
+    ("snapshot-sent", "replace_member", Follower, AtState(SendingSnapshot), &[SnapshotSender]),
+    ("snapshot-chunk", "retire_member", Follower, AtProbe("snapshot takes another chunk"), &[SnapshotReceiver]),
     ("snapshot-received", "kill", Follower, AtState(MemberState::ReplacingState), &[SnapshotReceiver]),
-    ("snapshot-written", "partition", Follower, AtProbe("snapshot written, not yet in place"), STORAGE),
+    ("snapshot-written", "replace_member", Follower, AtProbe("snapshot written, not yet in place"), STORAGE),
     ("snapshot-installed", "partition", Follower, AtProbe("snapshot in place"), &[WalWriter, WatchHub]),
     ("compaction", "compact", Any, AtProbe("compaction applied"), &[Applier, WatchHub]),
     ("defragmentation", "defragment", Struck, StallFirst(Any), &[Applier]),
@@ -61,6 +61,7 @@ const EVENTS: &[(&str, Group)] = &[
     ("snapshot_save", Struck),
     ("move_leader", Leader),
     ("move_leader", Leader),
+    ("reset", Struck),
     ("reset", Struck),
     ("corrupt_bytes", Struck),
     ("power_loss", Struck),
@@ -124,8 +125,8 @@ fn faults(
         // The faults with a trigger must already be waiting.
         let at = Draw::exactly(armed_ns + if after.is_none() { SECOND / 50 } else { 0 });
         // Long enough for an election, and often for the log to be truncated.
-        let lasts =
-            if rule.lasts.max_ns == 0 { rule.lasts } else { Draw::between(2 * SECOND, 4 * SECOND) };
+        let is_absence = rule.lasts.max_ns > 0 && !kind.damages;
+        let lasts = if is_absence { Draw::between(2 * SECOND, 4 * SECOND) } else { rule.lasts };
         Some(FaultRule { target: Target::Group(target), at, after, lasts, ..rule })
     };
     let stall = |target, after| {
@@ -151,6 +152,12 @@ fn faults(
     });
     let event = EVENTS.get(random.between(0, EVENTS.len() as u64 * 4 / 3) as usize);
     let event = event.and_then(|&(word, target)| meanwhile(word, target, stall_ns));
+    // A `reset` breaks only a peer link, so that the burst's requests stay in flight and are retried.
+    let link = Target::Link(Link { from: Struck, to: Any });
+    let event = event.map(|it| match it.fault.word() {
+        "reset" => FaultRule { target: link, delay: Draw::between(0, SECOND / 25), ..it },
+        _ => it,
+    });
     rules.extend(event.filter(|it| it.fits(members)));
     Some(rules)
 }

@@ -2,7 +2,7 @@
 
 use super::fault_rules::{DEPOSING, with_second_kill};
 use super::{Swarm, draw};
-use crate::fault::{FaultRule, Group, Kind, Target};
+use crate::fault::{FaultRule, Group, Kind, Link, Target, Trigger};
 use crate::reader::Keys;
 use crate::settings::{Random as _, Sources};
 use crate::time::{Draw, SECOND};
@@ -41,9 +41,7 @@ impl Swarm {
         } else {
             Target::Group(Group::Leader)
         };
-        // Sometimes the fault waits for an election, and targets the winner.
-        let waits = draw("after", 2) == 0;
-        FaultRule::drawn(fault, leader, duration_ns, waits).map(|mut rule| {
+        FaultRule::drawn(fault, leader, duration_ns, false).map(|mut rule| {
             let fault_ns = LEADER_FAULT_DURATIONS
                 [draw("reign", LEADER_FAULT_DURATIONS.len() as u64 - 1) as usize];
             rule.lasts = Draw::exactly(fault_ns);
@@ -54,7 +52,14 @@ impl Swarm {
             // With two of five members partitioned, a quorum needs all other three, and one may have just returned.
             let least_ns = if in_pairs { fault_ns + 2 * SECOND } else { fault_ns + 1 };
             rule.every = Some(Draw::between(least_ns, least_ns + rest_ns));
-            with_second_kill(rule, draw)
+            if in_pairs || fault_ns == LEADER_FAULT_DURATIONS[0] || draw("after", 2) > 0 {
+                return with_second_kill(rule, draw);
+            }
+            // Sometimes the winner of the election is hit too, before it has done anything.
+            let (at, lasts) = (Draw::exactly(0), Draw::between(SECOND / 100, SECOND));
+            let after = Some(Trigger::LeaderElected);
+            rule.then.push(FaultRule { at, after, lasts, every: None, ..rule.clone() });
+            rule
         })
     }
 
@@ -74,7 +79,10 @@ impl Swarm {
         let kind = kept.iter().find(|kind| kind.word == "reset")?;
         let group = if chance.between(0, 1) == 0 { Group::Leader } else { Group::Follower };
         let fault = Keys::chosen(&mut |_, _| 0, &[], |keys| kind.read(keys));
-        let mut rule = FaultRule::drawn(fault, Target::Group(group), duration_ns, false)?;
+        // A member that loses its clients too has few requests left to retry.
+        let link = Target::Link(Link { from: Group::Follower, to: Group::Leader });
+        let target = if chance.between(0, 1) == 0 { link } else { Target::Group(group) };
+        let mut rule = FaultRule::drawn(fault, target, duration_ns, false)?;
         rule.every = Some(RESET_INTERVAL);
         Some(rule)
     }

@@ -138,7 +138,7 @@ fn leader_faults_repeat_and_damaging_faults_do_not() {
         let unrest = rules.last().expect("`unrest_permille` is 1000");
         assert_eq!(unrest.target, Target::Group(Group::Leader));
         assert!(DEPOSING.contains(&unrest.fault.word()), "{unrest:?}");
-        relapses += unrest.then.len();
+        relapses += unrest.then.iter().filter(|step| step.after.is_none()).count();
         let again = rules.iter().filter(|rule| rule.every.is_some() && deposes_leader(rule));
         assert_eq!(again.count(), 1, "only one fault may repeatedly depose the leader");
         for rule in rules.iter().filter(|rule| !deposes_leader(rule)) {
@@ -146,7 +146,7 @@ fn leader_faults_repeat_and_damaging_faults_do_not() {
             assert!(rule.every.is_none_or(|every| every.min_ns > rule.lasts.max_ns), "{rule:?}");
         }
     }
-    assert!((40..100).contains(&relapses), "{relapses} of 200");
+    assert!((30..100).contains(&relapses), "{relapses} of 200");
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Selects the fault rules of a run, and lists the randomly drawn faults that had to be dropped.
 
 use mettle_scenarios::Scenario;
-use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, ProcessFault, Target};
+use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, ProcessFault, Target, Trigger};
 
 use super::Numbers;
 use crate::stream::Streams;
@@ -25,10 +25,9 @@ impl Rules {
         let mut is_founded = scenario.faults.iter().any(|rule| rule.fault.word() == "found");
         left_out.extend(kept.extract_if(.., |rule| match rule.fault.word() {
             "found" => std::mem::replace(&mut is_founded, true),
-            // No earlier release can open an arbiter's state.
-            "downgrade" => numbers.cluster.arbiter > 0,
-            _ => false,
+            _ => !numbers.setup().allows(rule),
         }));
+        left_out.extend(orphans(&mut kept, numbers));
         let unfit = kept.iter().filter(|rule| numbers.unmet_need(rule).is_some());
         let dropped = unfit.chain(&left_out).map(|rule| rule.fault.word().to_owned()).collect();
         Rules { kept: scenario.faults.iter().cloned().chain(kept).collect(), dropped }
@@ -45,6 +44,7 @@ fn drawn(
     let (members, duration_ns) = (numbers.members, scenario.duration_ns);
     let mut rules = swarm.faults(members, duration_ns, probes, &streams);
     rules.extend(swarm.aimed_faults(members, duration_ns, probes, &streams, streams.seed()));
+    swarm.supply(&mut rules, numbers.setup(), (duration_ns, probes), &streams);
     rules.extend(swarm.maintenance(numbers.voters(), duration_ns, &streams));
     for process in [Group::PROXY, Group::CACHE] {
         let faults = swarm.client_faults(process, duration_ns, &streams);
@@ -54,6 +54,14 @@ fn drawn(
     rules.extend(swarm.drill(&streams));
     rules.extend(swarm.recovery_faults(members, duration_ns, &streams));
     rules
+}
+
+/// Removes and returns the rules that wait for a fault which this run lacks.
+fn orphans(rules: &mut Vec<FaultRule>, numbers: &Numbers) -> Vec<FaultRule> {
+    let possible = rules.iter().filter(|it| numbers.unmet_need(it).is_none());
+    let names: Vec<_> = possible.filter_map(|it| it.name.clone()).collect();
+    let is_orphan = |it: &mut FaultRule| matches!(&it.after, Some(Trigger::Fault(name)) if !names.contains(name));
+    rules.extract_if(.., is_orphan).collect()
 }
 
 /// Splits the drawn rules into kept and dropped ones. Detecting a disk rollback or an altered state needs undisturbed

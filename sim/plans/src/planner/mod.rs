@@ -23,7 +23,7 @@ use mettle_scenarios::settings::{
     ClusterSettings, DiskSettings, Keyed, LimitSettings, NetworkSettings, OpWeights,
     ServiceSettings, Traffic,
 };
-use mettle_scenarios::swarm::Feature;
+use mettle_scenarios::swarm::{Feature, Setup};
 
 use mettle_world::sabotaged;
 
@@ -43,8 +43,8 @@ const IDS_PER_STEP: u32 = 10_000_000;
 pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant], probes: &[&str]) -> Plan {
     let mut plan = without_quiet_period(scenario, seed, plants, probes);
     // A script has no operations for the added time.
-    if scenario.swarm.is_some() && scenario.tape.is_none() {
-        quiet::append(&mut plan);
+    if let Some(swarm) = scenario.swarm.as_ref().filter(|_| scenario.tape.is_none()) {
+        quiet::append(&mut plan, swarm, streams(scenario, seed));
     }
     plan
 }
@@ -205,6 +205,10 @@ struct Numbers {
 impl Numbers {
     fn voters(&self) -> u32 {
         self.members.saturating_sub(self.cluster.replicas as u32).max(1)
+    }
+
+    fn setup(&self) -> Setup<'_> {
+        Setup::new(self.members, &self.cluster, &self.limits, &self.traffic)
     }
 
     /// Returns what a fault or one of its steps needs, if this run lacks it.

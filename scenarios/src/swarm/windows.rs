@@ -1,0 +1,102 @@
+//! Draws the faults that hold a window of the server open while a conflicting request completes.
+
+use mettle_kinds::window::{CONFLICT, HOLD_WINDOW, WINDOW, WINDOWS};
+use mettle_kinds::{Domain, Parameter};
+
+use super::fault_rules::rule;
+use super::{Feature, Swarm, draw};
+use crate::fault::{self, Fault, FaultRule, Group, NamedAction, Target, Trigger};
+use crate::number::Number;
+use crate::settings::{Random as _, Sources, Traffic};
+use crate::time::{Draw, SECOND};
+
+/// Keeps the random streams of these faults apart from those of the swarm's other faults.
+const FIRST_ORDINAL: u64 = 9000;
+
+/// The time between two windows. Without a fault, a race takes a few round trips.
+const STEP_NS: u64 = SECOND / 8;
+/// The interval at which the leader looks for expired leases.
+const SCAN_NS: u64 = SECOND / 2;
+
+/// A quarter of the windows also meet one of these.
+const EVENTS: [(&str, Group); 3] =
+    [("compact", Group::Struck), ("defragment", Group::Struck), ("move_leader", Group::Leader)];
+
+impl Swarm {
+    /// Draws the `hold_window` faults of a seed with held states: one for each conflict that its workloads allow.
+    ///
+    /// They follow each other from `from_ns`, when the other faults are over: a race needs a cluster that commits.
+    pub fn windows(
+        &self,
+        members: u32,
+        from_ns: u64,
+        traffic: &Traffic,
+        sources: &impl Sources,
+    ) -> Vec<FaultRule> {
+        let allows = |word: &str| !self.without.iter().any(|it| it == word);
+        if !self.adds(Feature::HeldStates, sources) || !allows(HOLD_WINDOW.name) {
+            return Vec::new();
+        }
+        let has_proxy = traffic.access && traffic.calls.proxy_permille > 0;
+        let conflicts = [
+            ("keys", true),
+            ("keys", true),
+            ("policy", traffic.access),
+            ("lock", traffic.access),
+            ("proxy", has_proxy),
+            ("proxy", has_proxy),
+            ("expiry", true),
+        ];
+        let (mut rules, mut at_ns) = (Vec::new(), from_ns);
+        for (ordinal, (conflict, _)) in (FIRST_ORDINAL..).zip(conflicts).filter(|it| it.1.1) {
+            let mut random = sources.source("swarm window", ordinal);
+            let fault = action(conflict, |count| random.between(0, count as u64 - 1) as usize);
+            let drawn = |word, target| {
+                let (_, kind) = fault::named(word)?;
+                let draw = |what: &str, most| draw(sources, kind, what, ordinal, most);
+                let rule = rule(kind, members, from_ns, &[], draw)?;
+                Some(FaultRule { target: Target::Group(target), ..rule })
+            };
+            if conflict == "expiry" {
+                // The lease is granted a second earlier, and a new leader would extend it.
+                at_ns = at_ns.max(from_ns + 3 * SECOND / 4);
+            }
+            let name = format!("window-{}", ordinal - FIRST_ORDINAL);
+            rules.extend(drawn(HOLD_WINDOW.name, Group::Any).map(|it| FaultRule {
+                fault,
+                name: Some(name.clone()),
+                at: Draw::exactly(at_ns),
+                after: None,
+                lasts: Draw::exactly(if conflict == "expiry" {
+                    SCAN_NS + STEP_NS
+                } else {
+                    2 * STEP_NS
+                }),
+                ..it
+            }));
+            let event = EVENTS.get(random.between(0, 4 * EVENTS.len() as u64 - 1) as usize);
+            let event = event.filter(|it| allows(it.0)).and_then(|&(word, it)| drawn(word, it));
+            rules.extend(event.filter(|it| it.fits(members)).map(|it| FaultRule {
+                at: Draw::exactly(at_ns - 1),
+                after: Some(Trigger::Fault(name)),
+                delay: Draw::between(0, SECOND / 100),
+                ..it
+            }));
+            at_ns += STEP_NS;
+        }
+        rules
+    }
+}
+
+/// Returns a `hold_window` with this conflict, and one of the windows that it reaches.
+pub(super) fn action(conflict: &str, pick: impl FnOnce(usize) -> usize) -> Fault<Draw> {
+    let windows: Vec<_> = WINDOWS.iter().filter(|it| it.conflicts.contains(&conflict)).collect();
+    let values =
+        vec![choose(&WINDOW, windows[pick(windows.len())].name), choose(&CONFLICT, conflict)];
+    NamedAction { declaration: &HOLD_WINDOW, values, steps: None }.into()
+}
+
+fn choose(parameter: &Parameter, name: &str) -> Number {
+    let Domain::Choice(names) = parameter.domain else { unreachable!("it is a choice") };
+    Number::One(names.iter().position(|it| *it == name).expect("it is listed") as u64)
+}
