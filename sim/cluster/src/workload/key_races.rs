@@ -21,8 +21,8 @@ pub(super) const WORKLOAD: Workload = Workload {
         run.capabilities().reports_events && race::planned(run, CONFLICTS).next().is_some()
     },
     start: |run, tasks| {
-        for planned in race::planned(run, CONFLICTS).cloned() {
-            let run = run.clone();
+        for planned in race::planned(run, CONFLICTS) {
+            let (run, planned) = (run.clone(), planned.clone());
             tasks.foreground(async move {
                 match race::conflict(&planned) {
                     "keys" => change_key(&run, &planned).await,

@@ -160,7 +160,9 @@ impl Drill {
     fn valid_bytes(&self, member: Member) -> usize {
         let Some(mut scan) = self.run.target.log_reader().map(|reader| reader()) else { return 0 };
         self.disks().log(member, &mut |segments| {
-            segments.iter().for_each(|(number, _, bytes)| scan.read(*number, bytes));
+            for (number, _, bytes) in segments {
+                scan.read(*number, bytes);
+            }
         });
         scan.recycled_end().unwrap_or(usize::MAX)
     }
