@@ -55,6 +55,15 @@ pub(super) fn only_the_listed_bug_passes() -> Result<(), Failed> {
     workspace.remove()
 }
 
+pub(super) fn merged_shards_keep_their_shrunk_groups() -> Result<(), Failed> {
+    let workspace = Workspace::new("merged groups")?;
+    workspace.write("count.toml", SCENARIO)?;
+    let sweep = "sweep count.toml --seeds 1..2 --plant M15 --shrink --checkpoint shard";
+    contains(&workspace.run(sweep, 1)?.out, "(needs ")?;
+    contains(&workspace.run("merge shard", 1)?.out, "(needs ")?;
+    workspace.remove()
+}
+
 pub(super) fn the_rpc_is_recorded() -> Result<(), Failed> {
     let workspace = Workspace::new("chosen RPC")?;
     for (rpc, is_streamed) in [("Range", false), ("RangeStream", true)] {

@@ -68,6 +68,10 @@ fn fast() -> Vec<Test> {
             "known::a listed bug passes, and another still fails",
             known::only_the_listed_bug_passes,
         ),
+        Test::new(
+            "known::merged shards keep their groups",
+            known::merged_shards_keep_their_shrunk_groups,
+        ),
         Test::new("known::a scenario chooses its RPC", known::the_rpc_is_recorded),
         Test::new("regions::a write takes one round trip", regions::writes_take_one_round_trip),
         Test::new("tape::a step can be removed", || {

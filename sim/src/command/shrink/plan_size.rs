@@ -3,7 +3,7 @@
 use std::fmt;
 
 use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::super::sweep::count;
 use mettle_plans::shrink::{FaultActivation, Smallest, fault_ids};
@@ -23,7 +23,7 @@ pub(super) fn late_steps(
 }
 
 /// The size of a plan.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PlanSize {
     pub(crate) faults: u64,
     epilogue_tests: u64,

@@ -11,7 +11,7 @@ use mettle_reports::verdict::{Bucket, Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, written};
 use mettle_sweep::Circumstances;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::super::report_dir::{absolute, add_to_page, folder_of, page_at, relative_path};
 use super::super::repro;
@@ -59,7 +59,7 @@ struct Object<'a> {
 }
 
 /// The result of a shrink, for commands that shrink as one of their steps.
-#[derive(Clone, Debug, Serialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Shrunk {
     /// Whether the search finished.
     pub(in crate::command) complete: bool,

@@ -1,8 +1,8 @@
 //! The checkpoint file of a sweep, in NDJSON.
 //!
-//! The first line is the [`Header`]. Each further line is a [`RunRecord`], or records why the sweep stopped. A sweep
-//! resumes from its own checkpoint file, and `cargo sim merge` combines the files of several shards. A last line
-//! without a newline was truncated by a crash, so that run is repeated.
+//! The first line is the [`Header`]. Each further line is a [`RunRecord`], the result of a shrink, or the reason why
+//! the sweep stopped. A sweep resumes from its own checkpoint file, and `cargo sim merge` combines the files of several
+//! shards. A last line without a newline was truncated by a crash, so that run is repeated.
 
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -15,7 +15,10 @@ use mettle_sweep::{RunRecord, Shard};
 use serde::{Deserialize, Serialize};
 
 use super::super::shipped::catalog;
+use super::super::shrink::Shrunk;
+use super::buckets::{Kind, ShrinkOutcome};
 use super::stopped::Stopped;
+use super::tally::Tally;
 use crate::args::{Seeds, SweepArgs};
 use crate::error::HarnessError;
 use crate::parent::Program;
@@ -94,6 +97,15 @@ struct End {
     stopped: Stopped,
 }
 
+/// The line that records a shrink.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Shrink {
+    /// The report of the run that was shrunk.
+    example: String,
+    shrunk: Box<Shrunk>,
+}
+
 /// Returns the hash of a scenario or plan file, as 32 hex digits.
 pub(in super::super) fn hash_of(path: &Path) -> Result<String, HarnessError> {
     let text = catalog().read_with_bases(path);
@@ -124,13 +136,25 @@ pub(super) struct Checkpoint {
     pub(super) head: Header,
     /// The finished runs.
     pub(super) ended: Vec<RunRecord>,
-    /// The reason why the sweep stopped, if the last line records one.
+    shrinks: Vec<Shrink>,
+    /// The reason why the sweep stopped, unless a run has followed.
     pub(super) stopped: Option<Stopped>,
     /// Length of the file up to the end of its last complete line, in bytes.
     whole: u64,
 }
 
 impl Checkpoint {
+    /// Adds the runs to a tally, and the shrinks by which their failures are grouped.
+    pub(super) fn add_to(&self, tally: &mut Tally) {
+        for run in &self.ended {
+            tally.add(run);
+            let shrink = self.shrinks.iter().find(|it| run.report.as_ref() == Some(&it.example));
+            if let (Some(shrink), Some((_, finding))) = (shrink, run.finding()) {
+                tally.shrunk(Kind::of(run, &finding), ShrinkOutcome::Run(shrink.shrunk.clone()));
+            }
+        }
+    }
+
     /// Returns the number of runs expected of this shard. Runs that `--hours` cut off do not count.
     pub(super) fn wanted(&self) -> u64 {
         match self.stopped {
@@ -153,14 +177,18 @@ pub(super) fn read(path: &Path) -> Result<Checkpoint, HarnessError> {
     let mut lines = text[..whole].lines().enumerate();
     let (_, first) = lines.next().unwrap_or_default();
     let head: Header = serde_json::from_str(first).map_err(|cause| wrong(1, cause))?;
-    let (mut ended, mut stopped) = (Vec::new(), None);
+    let (mut ended, mut shrinks, mut stopped) = (Vec::new(), Vec::new(), None);
     for (at, line) in lines {
+        if let Ok(shrink) = serde_json::from_str(line) {
+            shrinks.push(shrink);
+            continue;
+        }
         stopped = serde_json::from_str(line).ok().map(|End { stopped }| stopped);
         if stopped.is_none() {
             ended.push(serde_json::from_str(line).map_err(|cause| wrong(at + 1, cause))?);
         }
     }
-    Ok(Checkpoint { head, ended, stopped, whole: whole as u64 })
+    Ok(Checkpoint { head, ended, shrinks, stopped, whole: whole as u64 })
 }
 
 /// Appends to a checkpoint file.
@@ -171,11 +199,11 @@ pub(super) struct CheckpointWriter {
 }
 
 impl CheckpointWriter {
-    /// Creates or reopens a checkpoint file, and returns the runs that it already has. Rejects another sweep's file.
+    /// Creates or reopens a checkpoint file, and returns what it already has. Rejects another sweep's file.
     pub(super) fn open(
         path: &Path,
         head: &Header,
-    ) -> Result<(CheckpointWriter, Vec<RunRecord>), HarnessError> {
+    ) -> Result<(CheckpointWriter, Checkpoint), HarnessError> {
         let failed = |cause| HarnessError::KeptUnwritten { path: path.to_owned(), cause };
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder).map_err(failed)?;
@@ -192,7 +220,7 @@ impl CheckpointWriter {
         if file.read(&mut byte).map_err(failed)? == 0 {
             let mut keeper = CheckpointWriter { file, path: path.to_owned() };
             keeper.line(head)?;
-            return Ok((keeper, Vec::new()));
+            return Ok((keeper, read(path)?));
         }
         let kept = read(path)?;
         if kept.head != *head {
@@ -200,12 +228,22 @@ impl CheckpointWriter {
         }
         file.set_len(kept.whole).map_err(failed)?;
         file.seek(SeekFrom::End(0)).map_err(failed)?;
-        Ok((CheckpointWriter { file, path: path.to_owned() }, kept.ended))
+        Ok((CheckpointWriter { file, path: path.to_owned() }, kept))
     }
 
     /// Appends the result of one run.
     pub(super) fn keep(&mut self, ended: &RunRecord) -> Result<(), HarnessError> {
         self.line(ended)
+    }
+
+    /// Appends the result of shrinking the run whose report is `example`. A failed shrink is tried again on resuming.
+    pub(super) fn keep_shrink(
+        &mut self,
+        example: &str,
+        outcome: &ShrinkOutcome,
+    ) -> Result<(), HarnessError> {
+        let ShrinkOutcome::Run(shrunk) = outcome else { return Ok(()) };
+        self.line(&Shrink { example: example.to_owned(), shrunk: shrunk.clone() })
     }
 
     /// Appends the reason why the sweep stopped.

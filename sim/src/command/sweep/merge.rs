@@ -47,8 +47,8 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
     }
     let from = shares.values().next().map_or(0, |kept| kept.head.from);
     let mut tally = Tally::new(wanted(&shares), from).with_junit(args.junit.as_ref());
-    for ended in shares.values().flat_map(|kept| &kept.ended) {
-        tally.add(ended);
+    for kept in shares.values() {
+        kept.add_to(&mut tally);
     }
     let page = output::page_path(args.report_dir.as_deref(), Shard::WHOLE);
     console.object(&output::show(&tally, tally.summary(), &notices, &page, console))?;

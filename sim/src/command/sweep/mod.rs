@@ -33,7 +33,7 @@ use checkpoint::{CheckpointWriter, Header};
 pub(super) use checkpoint::{hash, hash_of, hash_of_build};
 use input::SweepInput;
 pub(crate) use merge::merge;
-use shrink_queue::{Done, ShrinkQueue, Work};
+use shrink_queue::{Done, Example, ShrinkQueue, Work};
 use stopped::Stopped;
 use tally::Tally;
 pub(super) use tally::count;
@@ -59,11 +59,9 @@ pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessErr
     let mut checkpoint = None;
     if let Some(file) = &args.keep {
         let head = Header::new(files(&inputs)?, &seeds, args, program)?;
-        let (opened, ended) = CheckpointWriter::open(file, &head)?;
-        for ended in ended {
-            tally.add(&ended);
-            done.insert((ended.scenario, ended.seed));
-        }
+        let (opened, kept) = CheckpointWriter::open(file, &head)?;
+        kept.add_to(&mut tally);
+        done.extend(kept.ended.into_iter().map(|it| (it.scenario, it.seed)));
         if !done.is_empty() {
             let (file, done) = (file.display(), count(done.len() as u64, "run"));
             console.text(&format!("resuming from {file}: {done} already done"));
@@ -82,7 +80,13 @@ pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessErr
     let written = run_all(args, &inputs, runs, &mut tally, checkpoint.as_mut(), program);
     let mut summary = tally.summary();
     if args.shrink && written.is_ok() && !tally.was_interrupted() {
-        shrink_queue::shrink_rest(&mut summary.buckets, jobs, program, console)?;
+        shrink_queue::shrink_rest(
+            &mut summary.buckets,
+            checkpoint.as_mut(),
+            jobs,
+            program,
+            console,
+        )?;
     }
     let hint =
         tally.hint(args.keep.is_some()).filter(|_| written.is_ok()).map(|it| format!("  {it}"));
@@ -119,11 +123,12 @@ fn run_all(
         Work::Shrink(example) => queue.shrink(example),
     };
     let record = |done| match done {
-        Done::Shrunk(kind, small) => {
+        Done::Shrunk(Example { kind, report, .. }, small) => {
             bar.suspend(|| console.text(&small.line(&kind)));
+            let written = checkpoint.as_mut().map_or(Ok(()), |it| it.keep_shrink(&report, &small));
             tally.shrunk(kind, small);
             queue.over();
-            Ok(false)
+            written.map(|()| false)
         }
         Done::Run(mut run) => {
             let is_first = record_run(tally, &mut run);

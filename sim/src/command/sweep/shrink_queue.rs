@@ -11,6 +11,7 @@ use mettle_sweep::RunRecord;
 
 use super::super::shrink;
 use super::buckets::{Group, Kind, ShrinkOutcome};
+use super::checkpoint::CheckpointWriter;
 use super::tally::count;
 use crate::console::Console;
 use crate::error::HarnessError;
@@ -28,14 +29,14 @@ pub(super) enum Work {
 pub(super) enum Done {
     /// A finished run.
     Run(Box<RunRecord>),
-    /// A finished shrink of this bucket's example.
-    Shrunk(Kind, ShrinkOutcome),
+    /// A finished shrink of this example.
+    Shrunk(Example, ShrinkOutcome),
 }
 
 /// A bucket's example that is queued for shrinking.
 pub(super) struct Example {
-    kind: Kind,
-    report: String,
+    pub(super) kind: Kind,
+    pub(super) report: String,
     /// Number of parallel runs for its shrink.
     jobs: usize,
 }
@@ -66,10 +67,10 @@ impl ShrinkQueue {
 
     /// Shrinks an example.
     pub(super) fn shrink(&self, example: Example) -> Done {
-        let Example { kind, report, jobs } = example;
-        let _held = (jobs > 1).then(|| self.all_jobs.lock());
-        let small = small(&report, &kind.bucket.checker, jobs, self.program);
-        Done::Shrunk(kind, small)
+        let _held = (example.jobs > 1).then(|| self.all_jobs.lock());
+        let small =
+            small(&example.report, &example.kind.bucket.checker, example.jobs, self.program);
+        Done::Shrunk(example, small)
     }
 
     /// Queues a failure that has become its bucket's example, unless that bucket's shrink has already started.
@@ -138,6 +139,7 @@ fn small(report: &str, checker: &str, jobs: usize, program: Program) -> ShrinkOu
 /// Shrinks the remaining examples, until interrupted.
 pub(super) fn shrink_rest(
     groups: &mut [Group],
+    mut checkpoint: Option<&mut CheckpointWriter>,
     jobs: usize,
     program: Program,
     console: Console,
@@ -153,6 +155,7 @@ pub(super) fn shrink_rest(
         let Some((report, checker)) = group.to_shrink().filter(|_| !stop.is_set()) else { break };
         let small = small(report, checker, jobs, program);
         console.text(&small.line(&group.kind));
+        checkpoint.as_mut().map_or(Ok(()), |it| it.keep_shrink(report, &small))?;
         group.shrunk = Some(small);
     }
     Ok(())

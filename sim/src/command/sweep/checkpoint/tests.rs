@@ -36,7 +36,7 @@ fn file(name: &str) -> PathBuf {
 fn a_sweep_resumes_from_its_checkpoint() {
     let path = file("resumed");
     let (mut keeper, done) = CheckpointWriter::open(&path, &head(5)).unwrap();
-    assert!(done.is_empty());
+    assert!(done.ended.is_empty());
     keeper.keep(&ended(1)).unwrap();
     keeper.keep(&ended(2)).unwrap();
     keeper.stop(Stopped::Hours(0.5)).unwrap();
@@ -47,7 +47,7 @@ fn a_sweep_resumes_from_its_checkpoint() {
     let mut torn = OpenOptions::new().append(true).open(&path).unwrap();
     torn.write_all(b"{\"scenario\":\"test/x\",\"se").unwrap();
     let (mut keeper, done) = CheckpointWriter::open(&path, &head(5)).unwrap();
-    assert_eq!(done, [ended(1), ended(2)]);
+    assert_eq!(done.ended, [ended(1), ended(2)]);
     keeper.keep(&ended(3)).unwrap();
     let kept = read(&path).unwrap();
     std::fs::remove_file(&path).unwrap();
