@@ -62,7 +62,8 @@ pub fn all() -> impl Iterator<Item = &'static Check> {
 
 /// Returns the check with this id or long name.
 pub fn find(name: &str) -> Option<&'static Check> {
-    all().find(|check| check.id == name || long_name(check.rule) == name)
+    let is_long = name.starts_with("observe.");
+    all().find(|check| check.id == name || is_long && long_name(check.rule) == name)
 }
 
 /// Returns the long name (`observe.…`) for a [`Check::rule`], or for the name of an invariant that a test defines.

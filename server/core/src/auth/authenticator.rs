@@ -179,7 +179,7 @@ impl Authenticator {
 
     /// Returns whether `password` has this hash, or `None` if too many passwords are queued.
     pub async fn verify(&self, password: String, hash: PasswordHash) -> Option<bool> {
-        let matches = move || bcrypt::verify(password, str::from_utf8(&hash.0).ok()?).ok();
+        let matches = move || bcrypt_verify(&password, str::from_utf8(&hash.0).ok()?);
         self.offload(move || matches() == Some(true)).await
     }
 
@@ -193,4 +193,21 @@ impl Authenticator {
         let work = move || (work(), running).0;
         Some(reading(&self.platform.disk, work).await)
     }
+}
+
+/// Returns `None` if the hash is malformed.
+#[cfg(not(madsim))]
+fn bcrypt_verify(password: &str, hash: &str) -> Option<bool> {
+    bcrypt::verify(password, hash).ok()
+}
+
+/// A simulated run has few passwords and many logins, and would spend a tenth of its CPU time on repeating this.
+#[cfg(madsim)]
+fn bcrypt_verify(password: &str, hash: &str) -> Option<bool> {
+    use std::cell::RefCell;
+    thread_local!(static RESULTS: RefCell<BTreeMap<[String; 2], Option<bool>>> = RefCell::default());
+    RESULTS.with_borrow_mut(|results| {
+        let result = results.entry([password.into(), hash.into()]);
+        *result.or_insert_with(|| bcrypt::verify(password, hash).ok())
+    })
 }

@@ -238,7 +238,8 @@ pub(super) fn next_batch(
 /// Finding one proves that the log is corrupt rather than torn.
 pub(super) fn witness(rest: &[u8], stamp: Stamp, end: LogEnd) -> Option<BatchHeader> {
     let lost = end.sequence + 1;
-    let batches = (0..rest.len()).filter_map(|offset| decode_batch(&rest[offset..], stamp));
+    let offsets = 0..len_without_zeros(rest);
+    let batches = offsets.filter_map(|offset| decode_batch(&rest[offset..], stamp));
     let mut later = batches.map(|batch| batch.header).filter(|header| header.sequence > lost);
     later.find(|header| header.segment == end.segment && header.durable_to >= lost)
 }
@@ -247,12 +248,20 @@ pub(super) fn witness(rest: &[u8], stamp: Stamp, end: LogEnd) -> Option<BatchHea
 /// a torn batch can be distinguished from stale bytes only if its header survived.
 pub(super) fn torn_len(rest: &[u8], header: &SegmentHeader) -> usize {
     if !header.is_recycled {
-        return rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
+        return len_without_zeros(rest);
     }
     let magic = header.stamp().magic;
     let is_head = |head: &[u8]| head[..4] == magic && u64_at(head, 8) == header.segment;
     let last = rest.windows(BATCH_HEADER_LEN).rposition(is_head);
     last.map_or(0, |at| rest.len().min(at + BATCH_HEADER_LEN + u32_at(rest, at + 4) as usize))
+}
+
+/// Returns the length of `bytes` without their trailing zeros, which fill most of a new segment.
+fn len_without_zeros(bytes: &[u8]) -> usize {
+    const ZEROS: [u8; 512] = [0; 512];
+    let blocks = bytes.rchunks_exact(ZEROS.len()).take_while(|it| *it == ZEROS).count();
+    let rest = &bytes[..bytes.len() - blocks * ZEROS.len()];
+    rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
 /// Returns a batch's CRC32C, salted with the cluster and member IDs so that another member's batches never verify.

@@ -55,11 +55,11 @@ impl Page {
         let unit = Duration::from_millis(if name.ends_with("_milliseconds") { 1 } else { 1000 });
         let Summary { buckets, sum, count } = times.summary(unit);
         let comma = if labels.is_empty() { "" } else { "," };
-        let buckets = buckets.into_iter().map(|(bound, count)| (bound.to_string(), count));
-        for (bound, count) in buckets.chain([("+Inf".to_owned(), count)]) {
-            let labels = format!("{labels}{comma}le=\"{bound}\"");
-            self.sample(&format!("{name}_bucket"), &labels, count);
+        // Most lines of the page are buckets, so they are written without temporary strings.
+        for (bound, count) in buckets {
+            let _ = writeln!(self.0, "{name}_bucket{{{labels}{comma}le=\"{bound}\"}} {count}");
         }
+        let _ = writeln!(self.0, "{name}_bucket{{{labels}{comma}le=\"+Inf\"}} {count}");
         self.sample(&format!("{name}_sum"), labels, sum);
         self.sample(&format!("{name}_count"), labels, count);
     }

@@ -21,7 +21,10 @@ pub(super) const PROXY_RESERVED: &str = "mettle_proxy_reserved_bytes";
 
 /// Returns the sum of a metric's samples, if it has any.
 pub(super) fn metric(page: &str, name: &str) -> Option<u64> {
-    let samples = page.lines().filter_map(|it| it.strip_prefix(name)?.strip_prefix([' ', '{']));
+    let starts = page.match_indices(name).map(|it| it.0);
+    let lines = starts.filter(|at| *at == 0 || page[..*at].ends_with('\n'));
+    let rests = lines.filter_map(|at| page[at + name.len()..].lines().next());
+    let samples = rests.filter_map(|it| it.strip_prefix([' ', '{']));
     samples.filter_map(|it| it.rsplit(' ').next()?.parse::<u64>().ok()).reduce(|sum, it| sum + it)
 }
 
