@@ -11,12 +11,15 @@ mod leader_churn;
 mod maintenance;
 mod mix;
 mod recoveries;
-mod supply;
+mod rounds;
+mod setup;
+mod sharpen;
 mod triggers;
 mod windows;
 
 pub use features::Feature;
-pub use triggers::Setup;
+pub use setup::Setup;
+pub use triggers::CRASH_PROBES;
 
 use mettle_kinds::Declaration;
 
@@ -53,8 +56,8 @@ settings! {
         /// many elections. With half that chance, a member's connections are also reset now and then.
         unrest_permille: u32 = permille(700),
         /// Number of further faults, each of which waits for a state of a member or for a probe. Consecutive seeds
-        /// walk through the pairs of a trigger and a kind of fault. The plan adds a fault that causes the trigger, or
-        /// takes another trigger if the run cannot have that one.
+        /// walk through the pairs of a trigger and a kind of fault. They come first, in rounds that add to `duration`,
+        /// each with a fault that causes the trigger. If the run cannot have a trigger, the plan takes another.
         aimed: u64 = number(0..=32, 0),
         /// Chance in 1000 that a run is short: faults end after about 5 s, times are a quarter as long, and there are
         /// frequent snapshots. No run is short if a `[[fault]]` may start after 20 s.
@@ -131,6 +134,11 @@ impl Swarm {
                 }
                 false => rule,
             })
+        });
+        // A fault with further steps needs the time for them.
+        let drawn = drawn.map(|rule| match rule.then.is_empty() {
+            true => rule,
+            false => FaultRule { at: Draw::between(duration_ns / 20, duration_ns / 2), ..rule },
         });
         let breaks = self.breaks(&kept, members, duration_ns, sources);
         let unrest = self.unrest(&kept, members, duration_ns, sources);

@@ -73,7 +73,7 @@ impl Swarm {
                 continue;
             };
             let mut random = sources.source("swarm companion", ordinal);
-            if ordinal == 0 || random.between(0, 1) == 0 {
+            if ordinal == 0 || random.between(0, 2) == 0 {
                 rules.push(first);
                 continue;
             }

@@ -1,13 +1,12 @@
-//! Gives drawn faults what they need to have an effect: a trigger that can occur in this run, and a fault that causes it.
-
-use mettle_kinds::Need;
+//! Arranges a run's faults in time, so that each finds what it needs.
+//!
+//! The random faults keep a cluster down for much of their time, and a cluster that is down reaches no rare state. So
+//! the faults that need one come first, in rounds: the windows, each held state, and each trigger with its cause.
 
 use super::fault_rules::rule;
-use super::triggers::{self, Cause, Needs, Setup};
-use super::{Swarm, draw};
-use crate::fault::{
-    self, DiskFault, Fault, FaultRule, Group, MemberState, ProcessFault, Target, Trigger,
-};
+use super::triggers::{self, Cause, Needs};
+use super::{Setup, Swarm, draw, sharpen};
+use crate::fault::{self, DiskFault, Fault, FaultRule, MemberState, ProcessFault, Target, Trigger};
 use crate::number::Number;
 use crate::settings::{Random as _, Sources};
 use crate::time::{Draw, SECOND};
@@ -18,141 +17,251 @@ const FIRST_ORDINAL: u64 = 11_000;
 /// The time for which a fault already waits when its cause begins.
 const LEAD_NS: u64 = SECOND / 50;
 
-/// The faults that have an effect only on unsynced data, and the probe at which a member has some.
-const LOSING: [&str; 3] = ["power_loss", "lost_unsynced", "torn_write"];
-const UNSYNCED: &str = "wal written, not yet synced";
+/// The most faults that wait for one cause. The first to strike may keep the others' triggers from occurring.
+const WAITERS_MAX: usize = 2;
 
-impl Setup<'_> {
-    /// Returns whether the topology meets the needs of a fault's first step.
-    pub fn allows(self, rule: &FaultRule) -> bool {
-        rule.fault.kind().needs.iter().all(|need| match need {
-            Need::ThreeVoters => self.voters >= 3,
-            Need::NoArbiter => !self.has_arbiter,
-            _ => true,
-        })
-    }
-}
+/// The start of the first round, and the length of a held state's, in election timeouts.
+const FIRST_ROUND: u64 = 2;
+const HELD_ROUND: u64 = 5;
 
-struct Supply<'a, S> {
+struct Rounds<'a, S> {
     swarm: &'a Swarm,
     setup: Setup<'a>,
     duration_ns: u64,
     probes: &'a [&'a str],
     sources: &'a S,
-    /// The faults added so far, by the name of their cause.
-    causes: Vec<(&'static str, FaultRule)>,
+    /// The end of the last round so far.
+    end_ns: u64,
+    /// The cause and the start of the round in which each aimed fault waits.
+    waiters: Vec<(Cause, u64)>,
+    /// The members that the rounds may still damage. A repair seldom frees the fault budget in time for the next round.
+    spare_members: u32,
+    added: Vec<FaultRule>,
 }
 
 impl Swarm {
-    /// Replaces the triggers of `rules` that cannot occur in this run, and appends the faults that cause the others.
-    pub fn supply(
+    /// Adds the windows, the held states and the causes of the triggers to the drawn `rules`, and delays the random
+    /// faults until those are over. Returns the delay (ns), by which the traffic must last longer.
+    pub fn arrange(
         &self,
         rules: &mut Vec<FaultRule>,
         setup: Setup<'_>,
         (duration_ns, probes): (u64, &[&str]),
         sources: &impl Sources,
-    ) {
-        let mut supply =
-            Supply { swarm: self, setup, duration_ns, probes, sources, causes: Vec::new() };
-        for (ordinal, rule) in (0..).zip(rules.iter_mut()).filter(|it| it.1.fits(setup.members)) {
-            supply.sharpen(rule, ordinal);
-            supply.provide(rule, ordinal);
+    ) -> u64 {
+        let (start_ns, initial) = (FIRST_ROUND * setup.election_ns, setup.at_start(rules));
+        let mut rounds = Rounds {
+            swarm: self,
+            setup: initial,
+            duration_ns,
+            probes,
+            sources,
+            end_ns: start_ns,
+            waiters: Vec::new(),
+            spare_members: initial.voters.saturating_sub(1) / 2,
+            added: Vec::new(),
+        };
+        rounds.add_windows();
+        rounds.add_held_states();
+        let is_placed: Vec<bool> =
+            (0..).zip(rules.iter_mut()).map(|(ordinal, rule)| rounds.aim(rule, ordinal)).collect();
+        let delay_ns = rounds.end_ns - start_ns;
+        for (ordinal, (rule, is_placed)) in (0..).zip(rules.iter_mut().zip(is_placed)) {
+            let random = &mut sources.source("swarm sharpen", ordinal);
+            sharpen::parameters(rule, setup, random);
+            if !is_placed {
+                // Half of the mild faults stay where they were drawn, and so meet the rounds.
+                if !is_mild(rule) || random.between(0, 1) == 0 {
+                    delay(rule, delay_ns);
+                }
+                // The first fault of a run waits for nothing, so that one is sure to fire.
+                if ordinal > 0 {
+                    sharpen::moment(rule, probes, random);
+                }
+            }
         }
-        rules.extend(supply.causes.into_iter().map(|it| it.1));
+        rules.extend(rounds.added);
+        delay_ns
     }
 }
 
-impl<S: Sources> Supply<'_, S> {
-    /// Moves most faults from a setting or a moment at which they would do nothing.
-    fn sharpen(&self, rule: &mut FaultRule, ordinal: u64) {
-        // The first fault of a run waits for nothing, so that one is sure to fire.
-        if ordinal == 0 || self.sources.source("swarm sharpen", ordinal).between(0, 3) == 0 {
-            return;
-        }
-        if let Fault::Disk(DiskFault::DiskFull { room_bytes }) = &mut rule.fault {
-            // A run writes too little to use up much room.
-            *room_bytes = Number::One(0);
-        }
-        if LOSING.contains(&rule.fault.word())
-            && rule.after.is_none()
-            && self.probes.contains(&UNSYNCED)
-        {
-            rule.after = Some(Trigger::Probe(UNSYNCED.into()));
-            if rule.target == Target::Group(Group::Any) {
-                rule.target = Target::Group(Group::Struck);
+/// Returns whether a cluster usually goes on serving under this fault.
+fn is_mild(rule: &FaultRule) -> bool {
+    use DiskFault::{SlowDisk, SlowSync};
+    use Fault::{Client, Clock, Disk, Link, Process};
+    let is_slowdown = matches!(
+        rule.fault,
+        Disk(SlowDisk { .. } | SlowSync { .. }) | Process(ProcessFault::SlowCpu { .. })
+    );
+    rule.every.is_none() && (is_slowdown || matches!(rule.fault, Link(_) | Clock(_) | Client(_)))
+}
+
+/// Delays a fault. A cluster is still founded at once, but it grows later.
+fn delay(rule: &mut FaultRule, by_ns: u64) {
+    let time = match (rule.fault.word(), rule.then.first_mut()) {
+        ("found", Some(addition)) => &mut addition.delay,
+        _ if rule.at.max_ns == 0 => return,
+        _ => &mut rule.at,
+    };
+    *time = Draw::between(time.min_ns + by_ns, time.max_ns + by_ns);
+}
+
+impl<S: Sources> Rounds<'_, S> {
+    /// Appends a round of so many election timeouts, and returns its start.
+    fn begin(&mut self, elections: u64) -> u64 {
+        let start_ns = self.end_ns;
+        self.end_ns += elections * self.setup.election_ns;
+        start_ns
+    }
+
+    fn take_spare(&mut self) -> bool {
+        let has_spare = self.spare_members > 0;
+        self.spare_members -= u32::from(has_spare);
+        has_spare
+    }
+
+    fn add_windows(&mut self) {
+        let windows = self.swarm.windows(self.setup, self.end_ns, self.sources);
+        let ends = windows.iter().map(|it| it.at.max_ns + it.lasts.max_ns);
+        self.end_ns = ends.fold(self.end_ns, u64::max);
+        self.added.extend(windows);
+    }
+
+    fn add_held_states(&mut self) {
+        let Rounds { swarm, setup, duration_ns, probes, sources, .. } = *self;
+        let rules = swarm.held_states(setup.members, duration_ns, probes, sources);
+        // The faults of a state follow the one that waits for nothing.
+        for state in rules.chunk_by(|_, next| next.after.is_some()) {
+            let damages = state.iter().any(|it| it.fault.damages());
+            if state.iter().all(|it| setup.allows(it)) && (!damages || self.take_spare()) {
+                let start_ns = self.begin(HELD_ROUND);
+                let at = |it: &FaultRule| start_ns + if it.after.is_none() { LEAD_NS } else { 0 };
+                let moved = |it: &FaultRule| FaultRule { at: Draw::exactly(at(it)), ..it.clone() };
+                self.added.extend(state.iter().map(moved));
             }
         }
     }
 
-    fn provide(&mut self, rule: &mut FaultRule, ordinal: u64) {
-        if let Fault::Process(ProcessFault::CrashAt { probe, .. }) = &mut rule.fault {
-            let (trigger, needs) = self.possible(Trigger::Probe(probe.clone()), ordinal);
-            *probe = trigger.probe().map_or_else(|| probe.clone(), str::to_owned);
-            if rule.after.is_none() && rule.every.is_none() {
-                rule.at = needs.and_then(|it| self.cause(&it)).unwrap_or(rule.at);
+    /// Moves a fault that waits for a trigger into a round in which that occurs. Returns whether it did.
+    fn aim(&mut self, rule: &mut FaultRule, ordinal: u64) -> bool {
+        let is_election = rule.after == Some(Trigger::LeaderElected);
+        // One election would serve only the first repetition, and maintenance would wreck the later rounds.
+        if is_election && (rule.every.is_some() || matches!(rule.fault, Fault::Maintenance(_))) {
+            rule.after = None;
+        }
+        if self.swarm.aimed == 0 || rule.every.is_some() || !rule.fits(self.setup.members) {
+            return false;
+        }
+        let trigger = match (&rule.fault, &rule.after) {
+            (_, Some(Trigger::Fault(_))) => {
+                self.shorten(rule);
+                return false;
             }
+            (Fault::Process(ProcessFault::CrashAt { probe, .. }), _) => {
+                Trigger::Probe(probe.clone())
+            }
+            (_, Some(trigger)) => trigger.clone(),
+            (_, None) => return false,
+        };
+        if rule.fault.damages() && !self.take_spare() {
+            rule.after = None;
+            return false;
         }
-        let Some(trigger) = rule.after.take() else { return };
-        let (trigger, needs) = self.possible(trigger, ordinal);
-        // One cause would serve only the first repetition.
-        if rule.every.is_some() && needs.as_ref().is_some_and(|it| it.cause.is_some()) {
-            return;
+        let Some((trigger, needs)) = self.possible(trigger, ordinal) else { return false };
+        if let Fault::Process(ProcessFault::CrashAt { probe, .. }) = &mut rule.fault {
+            trigger.probe().unwrap_or_default().clone_into(probe);
         }
-        rule.after = Some(trigger);
-        let Some(needs) = needs else { return };
+        if rule.after.is_some() {
+            rule.after = Some(trigger);
+        }
         rule.nth = Number::One(rule.nth.most().min(needs.occurrences));
-        rule.at = self.cause(&needs).unwrap_or(rule.at);
+        rule.at = match needs.cause {
+            Some(cause) => Draw::exactly(self.round_of(cause)),
+            None => Draw::between(FIRST_ROUND * self.setup.election_ns, self.end_ns + SECOND),
+        };
+        self.shorten(rule);
+        true
+    }
+
+    /// Keeps a fault from lasting into the next rounds.
+    fn shorten(&self, rule: &mut FaultRule) {
+        let time = match &mut rule.fault {
+            // The duration of these is the time for which they wait.
+            Fault::Process(ProcessFault::StallTask { stall_ns, .. }) => stall_ns,
+            Fault::Process(ProcessFault::CrashAt { .. } | ProcessFault::CrashPoint { .. }) => {
+                return;
+            }
+            _ => &mut rule.lasts,
+        };
+        let longest_ns = 5 * self.setup.election_ns / 2;
+        if time.max_ns > longest_ns {
+            *time = Draw::between(time.min_ns.min(longest_ns / 4), longest_ns);
+        }
     }
 
     /// Returns `trigger` if it can occur in this run, and else another of its sort that can.
-    fn possible(&self, trigger: Trigger, ordinal: u64) -> (Trigger, Option<Needs>) {
-        let can_occur = |needs: &Needs| {
-            needs.is_set_up && needs.cause.as_ref().is_none_or(|it| !self.kinds(it).is_empty())
+    fn possible(&self, trigger: Trigger, ordinal: u64) -> Option<(Trigger, Needs)> {
+        let has_round = |cause| self.open_round(cause).is_some() || !self.kinds(cause).is_empty();
+        let can_occur =
+            |needs: &Needs| (needs.is_set_up)(self.setup) && needs.cause.is_none_or(has_round);
+        let needs = triggers::needs(&trigger)?;
+        let others: Vec<_> = match trigger {
+            _ if can_occur(&needs) => return Some((trigger, needs)),
+            Trigger::Probe(_) => {
+                self.probes.iter().map(|it| Trigger::Probe((*it).into())).collect()
+            }
+            Trigger::State(_) => MemberState::ALL.iter().map(|it| Trigger::State(it.0)).collect(),
+            // An election is awaited for its winner, which no other trigger would give.
+            _ => return None,
         };
-        let needs = triggers::needs(&trigger, self.setup);
-        if needs.as_ref().is_none_or(can_occur) {
-            return (trigger, needs);
-        }
-        let others: Vec<_> = if trigger.probe().is_some() {
-            self.probes.iter().map(|it| Trigger::Probe((*it).into())).collect()
-        } else {
-            MemberState::ALL.iter().map(|it| Trigger::State(it.0)).collect()
-        };
-        let with_needs =
-            |it| triggers::needs(&it, self.setup).filter(can_occur).map(|needs| (it, needs));
+        let with_needs = |it| triggers::needs(&it).filter(can_occur).map(|needs| (it, needs));
         let mut others: Vec<_> = others.into_iter().filter_map(with_needs).collect();
-        // An election is awaited for its winner, which no other trigger would give.
-        let Some(last) = others.len().checked_sub(1).filter(|_| trigger != Trigger::LeaderElected)
-        else {
-            return (trigger, None);
-        };
-        let at = self.sources.source("swarm other trigger", ordinal).between(0, last as u64);
-        let (trigger, needs) = others.swap_remove(at as usize);
-        (trigger, Some(needs))
+        let last = others.len().checked_sub(1)? as u64;
+        let at = self.sources.source("swarm other trigger", ordinal).between(0, last);
+        Some(others.swap_remove(at as usize))
     }
 
     /// Returns the kinds of fault that may serve as `cause` in this run.
-    fn kinds(&self, cause: &Cause) -> Vec<&'static str> {
-        let is_allowed = |it: &&str| self.setup.voters >= cause.voters && self.swarm.draws(it);
-        cause.kinds.iter().copied().filter(is_allowed).collect()
+    fn kinds(&self, cause: Cause) -> Vec<&'static fault::Kind> {
+        let kinds = cause.kinds.iter().filter_map(|it| Some(fault::named(it)?.1));
+        let is_allowed = |it: &&fault::Kind| {
+            self.setup.voters >= cause.voters
+                && self.swarm.draws(it.word)
+                && (!it.damages || self.spare_members > 0)
+        };
+        kinds.filter(is_allowed).collect()
     }
 
-    /// Adds the cause of a trigger, unless the run has it already. Returns the time from which to wait for it.
-    fn cause(&mut self, needs: &Needs) -> Option<Draw> {
-        let cause = needs.cause.as_ref()?;
-        if self.causes.iter().all(|it| it.0 != cause.name) {
-            let (kinds, duration_ns) = (self.kinds(cause), self.duration_ns);
-            let mut random = self.sources.source(&format!("swarm cause {}", cause.name), 0);
-            let (_, kind) =
-                fault::named(kinds[random.between(0, kinds.len() as u64 - 1) as usize])?;
-            let draw = |what: &str, most| draw(self.sources, kind, what, FIRST_ORDINAL, most);
-            let drawn = rule(kind, self.setup.members, duration_ns, self.probes, draw)?;
-            let at = Draw::exactly(LEAD_NS + random.between(duration_ns / 10, duration_ns / 2));
-            let lasts = if drawn.lasts.max_ns == 0 { drawn.lasts } else { cause.lasts };
-            let target = Target::Group(cause.target);
-            self.causes.push((cause.name, FaultRule { target, at, lasts, after: None, ..drawn }));
+    /// Returns the start of a round with this cause and room for a waiter.
+    fn open_round(&self, cause: Cause) -> Option<u64> {
+        let waiters: Vec<_> = self.waiters.iter().filter(|it| it.0 == cause).collect();
+        waiters.last().filter(|_| !waiters.len().is_multiple_of(WAITERS_MAX)).map(|it| it.1)
+    }
+
+    /// Adds a waiter to a round with this cause, and returns the round's start.
+    fn round_of(&mut self, cause: Cause) -> u64 {
+        let start_ns = self.open_round(cause).unwrap_or_else(|| self.add_round(cause));
+        self.waiters.push((cause, start_ns));
+        start_ns
+    }
+
+    fn add_round(&mut self, cause: Cause) -> u64 {
+        let (kinds, start_ns) = (self.kinds(cause), self.begin(cause.round));
+        let ordinal = FIRST_ORDINAL + self.waiters.len() as u64;
+        let mut random = self.sources.source("swarm cause", ordinal);
+        let kind = kinds[random.between(0, kinds.len() as u64 - 1) as usize];
+        self.spare_members -= u32::from(kind.damages);
+        let draw = |what: &str, most| draw(self.sources, kind, what, ordinal, most);
+        if let Some(mut rule) = rule(kind, self.setup.members, self.duration_ns, self.probes, draw)
+        {
+            let longest_ns = cause.lasts * self.setup.election_ns;
+            if rule.lasts.max_ns > 0 {
+                rule.lasts = Draw::between(longest_ns / 2, longest_ns);
+            }
+            sharpen::parameters(&mut rule, self.setup, &mut random);
+            let (target, at) = (Target::Group(cause.target), Draw::exactly(start_ns + LEAD_NS));
+            self.added.push(FaultRule { target, at, after: None, ..rule });
         }
-        let (_, rule) = self.causes.iter().find(|it| it.0 == cause.name)?;
-        Some(Draw::exactly(rule.at.min_ns - LEAD_NS))
+        start_ns
     }
 }

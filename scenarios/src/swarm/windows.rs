@@ -1,13 +1,13 @@
 //! Draws the faults that hold a window of the server open while a conflicting request completes.
 
-use mettle_kinds::window::{CONFLICT, HOLD_WINDOW, WINDOW, WINDOWS};
+use mettle_kinds::window::{CONFLICT, HOLD_WINDOW, LEASE_SCAN_NS, WINDOW, WINDOWS};
 use mettle_kinds::{Domain, Parameter};
 
 use super::fault_rules::rule;
-use super::{Feature, Swarm, draw};
+use super::{Feature, Setup, Swarm, draw};
 use crate::fault::{self, Fault, FaultRule, Group, NamedAction, Target, Trigger};
 use crate::number::Number;
-use crate::settings::{Random as _, Sources, Traffic};
+use crate::settings::{Random as _, Sources};
 use crate::time::{Draw, SECOND};
 
 /// Keeps the random streams of these faults apart from those of the swarm's other faults.
@@ -15,8 +15,6 @@ const FIRST_ORDINAL: u64 = 9000;
 
 /// The time between two windows. Without a fault, a race takes a few round trips.
 const STEP_NS: u64 = SECOND / 8;
-/// The interval at which the leader looks for expired leases.
-const SCAN_NS: u64 = SECOND / 2;
 
 /// A quarter of the windows also meet one of these.
 const EVENTS: [(&str, Group); 3] =
@@ -24,15 +22,16 @@ const EVENTS: [(&str, Group); 3] =
 
 impl Swarm {
     /// Draws the `hold_window` faults of a seed with held states: one for each conflict that its workloads allow.
-    ///
-    /// They follow each other from `from_ns`, when the other faults are over: a race needs a cluster that commits.
-    pub fn windows(
+    /// They follow each other from `from_ns`.
+    pub(super) fn windows(
         &self,
-        members: u32,
+        setup: Setup<'_>,
         from_ns: u64,
-        traffic: &Traffic,
         sources: &impl Sources,
     ) -> Vec<FaultRule> {
+        let Setup { members, traffic, compression, .. } = setup;
+        // A short run shortens neither round trips nor leases.
+        let (step_ns, scan_ns) = (compression * STEP_NS, compression * LEASE_SCAN_NS);
         let allows = |word: &str| !self.without.iter().any(|it| it == word);
         if !self.adds(Feature::HeldStates, sources) || !allows(HOLD_WINDOW.name) {
             return Vec::new();
@@ -41,11 +40,12 @@ impl Swarm {
         let conflicts = [
             ("keys", true),
             ("keys", true),
+            ("expiry", true),
+            // By now the users have been added.
             ("policy", traffic.access),
             ("lock", traffic.access),
             ("proxy", has_proxy),
             ("proxy", has_proxy),
-            ("expiry", true),
         ];
         let (mut rules, mut at_ns) = (Vec::new(), from_ns);
         for (ordinal, (conflict, _)) in (FIRST_ORDINAL..).zip(conflicts).filter(|it| it.1.1) {
@@ -57,32 +57,35 @@ impl Swarm {
                 let rule = rule(kind, members, from_ns, &[], draw)?;
                 Some(FaultRule { target: Target::Group(target), ..rule })
             };
-            if conflict == "expiry" {
-                // The lease is granted a second earlier, and a new leader would extend it.
-                at_ns = at_ns.max(from_ns + 3 * SECOND / 4);
-            }
+            let (lasts_ns, gap_ns) = match conflict {
+                "keys" => (2 * step_ns, step_ns),
+                "expiry" => {
+                    // The lease is granted this much earlier.
+                    let ttl_ns = (3 * setup.election_ns / 2).next_multiple_of(compression * SECOND);
+                    at_ns = at_ns.max(from_ns + ttl_ns);
+                    (scan_ns + step_ns, step_ns)
+                }
+                // These take several calls, and must not revoke what the next one has prepared.
+                _ => (4 * step_ns, 4 * step_ns),
+            };
             let name = format!("window-{}", ordinal - FIRST_ORDINAL);
             rules.extend(drawn(HOLD_WINDOW.name, Group::Any).map(|it| FaultRule {
                 fault,
                 name: Some(name.clone()),
                 at: Draw::exactly(at_ns),
                 after: None,
-                lasts: Draw::exactly(if conflict == "expiry" {
-                    SCAN_NS + STEP_NS
-                } else {
-                    2 * STEP_NS
-                }),
+                lasts: Draw::exactly(lasts_ns),
                 ..it
             }));
             let event = EVENTS.get(random.between(0, 4 * EVENTS.len() as u64 - 1) as usize);
             let event = event.filter(|it| allows(it.0)).and_then(|&(word, it)| drawn(word, it));
             rules.extend(event.filter(|it| it.fits(members)).map(|it| FaultRule {
-                at: Draw::exactly(at_ns - 1),
+                at: Draw::exactly(at_ns - compression),
                 after: Some(Trigger::Fault(name)),
                 delay: Draw::between(0, SECOND / 100),
                 ..it
             }));
-            at_ns += STEP_NS;
+            at_ns += gap_ns;
         }
         rules
     }

@@ -190,6 +190,7 @@ pub const NAMES: &[&str] = &[
     "watchers wait for the next read of history",
     "window after authorization",
     "window after lease lookup",
+    "window after membership check",
     "window after password check",
     "window after proposal",
     "window after proxy check",

@@ -5,6 +5,12 @@ use crate::{Declaration, Family, FaultImpact, Need, Parameter, Requirement};
 /// The start of the probe of every window.
 pub const PROBE_PREFIX: &str = "window ";
 
+/// The window between the check of a membership change and its proposal. The operator holds it, not `hold_window`.
+pub const MEMBERSHIP_PROBE: &str = "window after membership check";
+
+/// The interval at which the leader looks for expired leases (ns).
+pub const LEASE_SCAN_NS: u64 = 500_000_000;
+
 /// A place where the server acts on what it read before a wait, or gives up on a call that may yet succeed.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Window {

@@ -4,7 +4,7 @@ use mettle_faults::Scheduler;
 use mettle_observe::wait::RunEvent;
 use mettle_plans::inject::start::Events;
 use mettle_plans::target::ResolvedTarget;
-use mettle_scenarios::fault::Trigger;
+use mettle_scenarios::fault::{Fault, Group, Target, Trigger};
 use mettle_scenarios::probes;
 use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
@@ -19,6 +19,7 @@ impl Scheduler for RunContext {
 
     async fn await_start(&self, planned: PlannedAction) -> Option<PlannedAction> {
         if let Some(at_ns) = planned.due(self).await {
+            let at_ns = await_restart(self, &planned).await.unwrap_or(at_ns);
             return Some(PlannedAction { at_ns, ..planned });
         }
         let awaited = match planned.trigger() {
@@ -47,6 +48,26 @@ impl Scheduler for RunContext {
     async fn inject(&self, planned: PlannedAction, resolved: ResolvedTarget, turn: Turn) {
         super::inject(self.clone(), planned, resolved, turn).await;
     }
+}
+
+/// If a fault targets members that earlier faults hit, and all are down, waits for as long as the fault may until one
+/// restarts. Returns the time if it waited.
+async fn await_restart(run: &RunContext, planned: &PlannedAction) -> Option<u64> {
+    const POLL_NS: u64 = 2_000_000;
+    let (until_ns, struck) = (planned.start.as_ref()?.until_ns, planned.involved(run));
+    let waits = planned.target == Target::Group(Group::Struck)
+        && !struck.is_empty()
+        && !planned.action.kind().targets.strikes_stopped
+        && !matches!(planned.action.fault(), Some(Fault::Maintenance(_)));
+    let mut now_ns = None;
+    while waits
+        && run.now_ns() + POLL_NS < until_ns
+        && !run.cluster.running().iter().any(|it| struck.contains(it))
+    {
+        run.sleep_ns(POLL_NS).await;
+        now_ns = Some(run.now_ns());
+    }
+    now_ns
 }
 
 impl Events for RunContext {

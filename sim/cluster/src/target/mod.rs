@@ -6,7 +6,6 @@
 
 mod capabilities;
 pub mod certificate;
-mod crash_probes;
 pub mod executable;
 pub mod limits;
 mod process;
@@ -33,8 +32,8 @@ use mettle_world::{environment::Environment, member::Member};
 
 use crate::error::HarnessError;
 pub use capabilities::Capabilities;
-pub use crash_probes::CRASH_PROBES;
 pub use mettle_faults::exits::reported_disk_error;
+pub use mettle_scenarios::swarm::CRASH_PROBES;
 pub use process::{Boot, Cause, Ended, Process};
 pub use scope::Scope;
 pub use tool_run::ToolRun;

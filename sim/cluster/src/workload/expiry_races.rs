@@ -9,10 +9,11 @@ use futures_util::future::join_all;
 use mettle_checker::history::{
     LeaseGrantRequest, LeaseRequest, LeaseTimeToLiveRequest, PutRequest, Request, Response,
 };
+use mettle_kinds::window::LEASE_SCAN_NS;
 use mettle_observe::wait::RunEvent;
 use mettle_scenarios::checks;
 use mettle_scenarios::fault::Trigger;
-use mettle_scenarios::time::{MILLISECOND, SECOND};
+use mettle_scenarios::time::SECOND;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
@@ -26,9 +27,6 @@ pub(super) const WORKLOAD: Workload = Workload {
     is_requested: |run| run.spec.edge_cases && run.spec.traffic.weights.lease > 0,
     start: |run, tasks| tasks.foreground(race_all(run.clone())),
 };
-
-/// The interval at which the leader looks for expired leases.
-const SCAN_NS: u64 = 500 * MILLISECOND;
 
 async fn race_all(run: RunContext) {
     if !run.has_edge_cases() {
@@ -86,11 +84,11 @@ async fn race(
     let granted_ns = run.now_ns();
     call(run, member, granted_ns, put(0)).await?;
     let (commit_ns, due_ns) =
-        ((run.now_ns() - granted_ns).min(SCAN_NS), granted_ns + least_ttl * SECOND);
+        ((run.now_ns() - granted_ns).min(LEASE_SCAN_NS), granted_ns + least_ttl * SECOND);
     run.sleep_until(due_ns - commit_ns).await;
     // The first lease only reveals when the leader scans.
     let known_ns = Some(scanned_ns.load(Relaxed)).filter(|it| *it > 0)?;
-    let scan_ns = known_ns + due_ns.saturating_sub(known_ns).next_multiple_of(SCAN_NS);
+    let scan_ns = known_ns + due_ns.saturating_sub(known_ns).next_multiple_of(LEASE_SCAN_NS);
     let requests = match stream.below(8) {
         0..=3 => [revoke(), grant()],
         4 => [renew(), query()],

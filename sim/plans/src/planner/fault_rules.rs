@@ -12,6 +12,8 @@ pub(super) struct Rules {
     pub(super) kept: Vec<FaultRule>,
     /// The names of the faults that the swarm drew but that are impossible in this run.
     pub(super) dropped: Vec<String>,
+    /// The time that the swarm's rounds add to the traffic.
+    pub(super) rounds_ns: u64,
 }
 
 impl Rules {
@@ -20,17 +22,23 @@ impl Rules {
         numbers: &Numbers,
         streams: Streams,
         probes: &[&str],
+        has_rounds: bool,
     ) -> Rules {
-        let (mut kept, mut left_out) = with_witnesses(drawn(scenario, numbers, streams, probes));
+        let drawn = drawn(scenario, numbers, streams, probes, has_rounds);
+        let (mut kept, mut left_out, is_alone) = with_witnesses(drawn);
+        let setup = numbers.setup(scenario);
         let mut is_founded = scenario.faults.iter().any(|rule| rule.fault.word() == "found");
         left_out.extend(kept.extract_if(.., |rule| match rule.fault.word() {
             "found" => std::mem::replace(&mut is_founded, true),
-            _ => !numbers.setup().allows(rule),
+            _ => !setup.allows(rule),
         }));
         left_out.extend(orphans(&mut kept, numbers));
+        let swarm = scenario.swarm.as_ref().filter(|_| has_rounds && !is_alone);
+        let time = (scenario.duration_ns, probes);
+        let rounds_ns = swarm.map_or(0, |it| it.arrange(&mut kept, setup, time, &streams));
         let unfit = kept.iter().filter(|rule| numbers.unmet_need(rule).is_some());
         let dropped = unfit.chain(&left_out).map(|rule| rule.fault.word().to_owned()).collect();
-        Rules { kept: scenario.faults.iter().cloned().chain(kept).collect(), dropped }
+        Rules { kept: scenario.faults.iter().cloned().chain(kept).collect(), dropped, rounds_ns }
     }
 }
 
@@ -39,18 +47,20 @@ fn drawn(
     numbers: &Numbers,
     streams: Streams,
     probes: &[&str],
+    has_rounds: bool,
 ) -> Vec<FaultRule> {
     let Some(swarm) = &scenario.swarm else { return Vec::new() };
     let (members, duration_ns) = (numbers.members, scenario.duration_ns);
     let mut rules = swarm.faults(members, duration_ns, probes, &streams);
     rules.extend(swarm.aimed_faults(members, duration_ns, probes, &streams, streams.seed()));
-    swarm.supply(&mut rules, numbers.setup(), (duration_ns, probes), &streams);
     rules.extend(swarm.maintenance(numbers.voters(), duration_ns, &streams));
     for process in [Group::PROXY, Group::CACHE] {
         let faults = swarm.client_faults(process, duration_ns, &streams);
         rules.extend(faults.into_iter().filter(|rule| numbers.unmet_need(rule).is_none()));
     }
-    rules.extend(swarm.held_states(members, duration_ns, probes, &streams));
+    if !has_rounds {
+        rules.extend(swarm.held_states(members, duration_ns, probes, &streams));
+    }
     rules.extend(swarm.drill(&streams));
     rules.extend(swarm.recovery_faults(members, duration_ns, &streams));
     rules
@@ -66,7 +76,8 @@ fn orphans(rules: &mut Vec<FaultRule>, numbers: &Numbers) -> Vec<FaultRule> {
 
 /// Splits the drawn rules into kept and dropped ones. Detecting a disk rollback or an altered state needs undisturbed
 /// peers (`fault::witness`). So such a fault becomes the only one if it is drawn first, and is dropped otherwise.
-fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>) {
+/// Also returns whether it was first.
+fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>, bool) {
     let is_maintenance = |rule: &FaultRule| matches!(rule.fault, Fault::Maintenance(_));
     // The operator's checks allow for an unnoticed rollback.
     let has_operator = drawn.iter().any(is_maintenance);
@@ -75,7 +86,8 @@ fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>)
         Fault::Process(ProcessFault::AlterState { .. }) => true,
         _ => false,
     };
-    let (mut kept, left_out) = if drawn.first().is_some_and(sets_back) {
+    let is_alone = drawn.first().is_some_and(sets_back);
+    let (mut kept, left_out) = if is_alone {
         // A drill follows the run, so it disturbs no peer.
         let others: Vec<_> =
             drawn.extract_if(1.., |it| it.fault.word() != "recovery_drill").collect();
@@ -87,7 +99,7 @@ fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>)
     if let Some(first) = kept.first_mut().filter(|it| it.target != Target::Group(Group::Struck)) {
         first.after = None;
     }
-    (kept, left_out)
+    (kept, left_out, is_alone)
 }
 
 #[cfg(test)]
@@ -103,9 +115,10 @@ mod tests {
         let mut all = Vec::new();
         for streams in (1..200).map(Streams::new) {
             let numbers = super::super::numbers(&swarm, streams);
-            let Rules { kept, dropped: words } = Rules::draw(&swarm, &numbers, streams, NAMES);
+            let Rules { kept, dropped: words, .. } =
+                Rules::draw(&swarm, &numbers, streams, NAMES, false);
             let possible = kept.iter().filter(|rule| rule.fits(numbers.members)).count();
-            let wanted = swarm.faults.len() + drawn(&swarm, &numbers, streams, NAMES).len();
+            let wanted = swarm.faults.len() + drawn(&swarm, &numbers, streams, NAMES, false).len();
             assert_eq!(possible + words.len(), wanted);
             all.extend(words);
         }

@@ -41,24 +41,39 @@ const IDS_PER_STEP: u32 = 10_000_000;
 
 /// Draws the plan of a run. `probes` are those at which a swarm may aim its faults.
 pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant], probes: &[&str]) -> Plan {
-    let mut plan = without_quiet_period(scenario, seed, plants, probes);
     // A script has no operations for the added time.
-    if let Some(swarm) = scenario.swarm.as_ref().filter(|_| scenario.tape.is_none()) {
-        quiet::append(&mut plan, swarm, streams(scenario, seed));
+    let may_extend = scenario.swarm.is_some() && scenario.tape.is_none();
+    let mut plan = until_last_fault(scenario, seed, plants, probes, may_extend);
+    if may_extend {
+        quiet::append(&mut plan, short::scenario(scenario, streams(scenario, seed)).is_some());
     }
     plan
 }
 
-/// Like [`plan`], but a swarm's faults last until the traffic ends. For a harness with its own quiet period.
+/// Like [`plan`], but a swarm has no rounds, and its faults last until the traffic ends. For a harness with its own
+/// quiet period.
 pub fn without_quiet_period(
     scenario: &Scenario,
     seed: u64,
     plants: &[Plant],
     probes: &[&str],
 ) -> Plan {
+    until_last_fault(scenario, seed, plants, probes, false)
+}
+
+fn until_last_fault(
+    scenario: &Scenario,
+    seed: u64,
+    plants: &[Plant],
+    probes: &[&str],
+    has_rounds: bool,
+) -> Plan {
     let streams = streams(scenario, seed);
     let short = short::scenario(scenario, streams);
-    let mut plan = uncompressed(short.as_ref().unwrap_or(scenario), seed, streams, plants, probes);
+    let drawn = short.as_ref().unwrap_or(scenario);
+    let numbers = numbers(drawn, streams);
+    let rules = Rules::draw(drawn, &numbers, streams, probes, has_rounds);
+    let mut plan = uncompressed(drawn, seed, numbers, rules, plants);
     if short.is_some() {
         short::compress(&mut plan);
     }
@@ -98,17 +113,16 @@ fn streams(scenario: &Scenario, seed: u64) -> Streams {
 fn uncompressed(
     scenario: &Scenario,
     seed: u64,
-    streams: Streams,
+    numbers: Numbers,
+    rules: Rules,
     plants: &[Plant],
-    probes: &[&str],
 ) -> Plan {
-    let numbers = numbers(scenario, streams);
-    let (rules, voters) = (Rules::draw(scenario, &numbers, streams, probes), numbers.voters());
-    let faults = faults(&rules.kept, &numbers, scenario.duration_ns, streams);
+    let (voters, duration_ns) = (numbers.voters(), scenario.duration_ns + rules.rounds_ns);
+    let faults = faults(&rules.kept, &numbers, duration_ns, numbers.open.streams);
     let Numbers { members, cluster, limits, network, disk, mut traffic, service, open: _ } =
         numbers;
     if scenario.swarm.is_some() {
-        capacity::cap_load(&mut traffic, scenario.duration_ns, &limits, &disk, &network);
+        capacity::cap_load(&mut traffic, duration_ns, &limits, &disk, &network);
 
         // These leave hundreds of writes with unknown outcomes, so add watchers to learn which were applied.
         traffic.evidence |=
@@ -131,7 +145,7 @@ fn uncompressed(
         seed,
         members,
         unrestricted: scenario.unrestricted,
-        duration_ns: scenario.duration_ns,
+        duration_ns,
         converge_ns: scenario.converge_ns,
         plants,
         cluster,
@@ -163,7 +177,7 @@ pub fn drawn(scenario: &Scenario, seed: u64, probes: &[&str]) -> Option<String> 
     if words.len() < open.drawn.len() {
         words.push(format!("{} more in plan.json", open.drawn.len() - words.len()));
     }
-    let rules = Rules::draw(scenario, &numbers, streams, probes).kept;
+    let rules = Rules::draw(scenario, &numbers, streams, probes, false).kept;
     words.extend(rules.iter().filter_map(|rule| {
         Some(format!("no {}, which needs {}", rule.fault.word(), numbers.unmet_need(rule)?))
     }));
@@ -207,8 +221,11 @@ impl Numbers {
         self.members.saturating_sub(self.cluster.replicas as u32).max(1)
     }
 
-    fn setup(&self) -> Setup<'_> {
-        Setup::new(self.members, &self.cluster, &self.limits, &self.traffic)
+    fn setup(&self, scenario: &Scenario) -> Setup<'_> {
+        let setup = Setup::new(self.members, &self.cluster, &self.limits, &self.traffic);
+        let election_ms = short::election_ms(&self.cluster, &self.network);
+        let is_short = short::scenario(scenario, self.open.streams).is_some();
+        if is_short { setup.compressed(short::FACTOR, election_ms) } else { setup }
     }
 
     /// Returns what a fault or one of its steps needs, if this run lacks it.

@@ -2,6 +2,7 @@
 //!
 //! The plan is drawn for a longer time and then compressed, so faults keep their length relative to an election.
 
+use mettle_scenarios::settings::{ClusterSettings, NetworkSettings};
 use mettle_scenarios::{Plan, Scenario};
 use serde_json::Value;
 
@@ -25,6 +26,15 @@ pub(super) fn scenario(scenario: &Scenario, streams: Streams) -> Option<Scenario
         .then(|| Scenario { duration_ns: scenario.duration_ns.min(DRAWN_NS), ..scenario.clone() })
 }
 
+/// Returns the election timeout of a short run.
+pub(super) fn election_ms(drawn: &ClusterSettings, network: &NetworkSettings) -> u64 {
+    shorter(drawn.election_ms, ELECTION_MS_MIN.max(least_election_ms(network)))
+}
+
+fn shorter(time: u64, least: u64) -> u64 {
+    (time / FACTOR).max(least).min(time)
+}
+
 pub(super) fn compress(plan: &mut Plan) {
     plan.duration_ns /= FACTOR;
     let mut faults = serde_json::to_value(&plan.faults).expect("faults serialize");
@@ -32,9 +42,7 @@ pub(super) fn compress(plan: &mut Plan) {
     plan.faults = serde_json::from_value(faults).expect("only times have changed");
     plan.faults.sort_by_key(|fault| (fault.at_ns, fault.id));
     let cluster = &mut plan.cluster;
-    let shorter = |ms: u64, least: u64| (ms / FACTOR).max(least).min(ms);
-    cluster.election_ms =
-        shorter(cluster.election_ms, ELECTION_MS_MIN.max(least_election_ms(&plan.network)));
+    cluster.election_ms = election_ms(cluster, &plan.network);
     cluster.heartbeat_ms =
         shorter(cluster.heartbeat_ms, HEARTBEAT_MS_MIN).min(cluster.election_ms / 5);
     // Startup does not get faster, and most faults need a cluster that has formed.

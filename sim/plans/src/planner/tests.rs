@@ -59,6 +59,29 @@ fn every_swarm_draws_valid_plans_that_end_quietly() {
 }
 
 #[test]
+fn each_aimed_fault_has_its_cause_before_the_random_faults() {
+    let text = "title = 't'\nwhy = 'w'\ncluster.members = 3\ntraffic.duration = '20s'\n[swarm]\n\
+                only = ['pause', 'move_leader']\nfaults = 0\naimed = 3\nleft_out_permille = 0\nunrest_permille = 1000";
+    let probes = &["consensus leadership handed over", "snapshot sent"];
+    let swarm = mettle_scenarios::parse("x", "x", text, probes).unwrap();
+    let mut waiters = 0;
+    for plan in (0..50).map(|seed| plan(&swarm, seed, &[], probes)) {
+        let first_random = plan.faults.iter().find(|it| it.id == IDS_PER_RULE).unwrap();
+        for fault in &plan.faults {
+            let Some(probe) = fault.trigger().and_then(|it| it.probe()) else { continue };
+            assert_eq!(probe, probes[0], "no allowed fault causes a snapshot");
+            let is_cause = |it: &&PlannedFault| {
+                it.fault.word() == "move_leader" && it.start.is_none() && it.at_ns > fault.at_ns
+            };
+            let cause = plan.faults.iter().find(is_cause).unwrap();
+            assert!(cause.at_ns < first_random.at_ns, "{:?}", plan.faults);
+            waiters += 1;
+        }
+    }
+    assert!(waiters > 10, "{waiters}");
+}
+
+#[test]
 fn some_plans_have_only_the_directed_tests_that_they_list() {
     for key in
         ["traffic.access = true", "fault = [{ kind = 'save_backup' }]", "service.recovery = 1"]

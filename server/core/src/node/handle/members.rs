@@ -84,6 +84,7 @@ impl Handle {
         if let Err(rejected) = self.0.check_connections(&change) {
             return Ok(Err(rejected));
         }
+        crate::window!("window after membership check");
         self.propose(change).await
     }
 

@@ -1,7 +1,8 @@
 //! Changes the membership of the run's cluster: retries until the member list shows the change, and checks each response.
 
-use futures_util::future::join_all;
+use futures_util::future::{FutureExt as _, join_all};
 use mettle_api::etcdserverpb::Member as Listed;
+use mettle_kinds::window::MEMBERSHIP_PROBE as WINDOW;
 use mettle_observe::model::Role;
 use mettle_scenarios::checks;
 use mettle_scenarios::time::SECOND;
@@ -159,7 +160,11 @@ impl Operator {
         if !is_sent_twice || other == at {
             return (at, request(at).await);
         }
-        let (first, second) = tokio::join!(request(at), request(other));
+        // Half of the time, the first request is checked before the second takes effect, and proposed after.
+        let gate =
+            self.flip("held change").then(|| self.run.observer.hold_window(WINDOW, Some(at)));
+        let (first, second) =
+            tokio::join!(request(at), request(other).inspect(move |_| drop(gate)));
         if first.is_ok() || second.is_ok() {
             let reason = format!(
                 "concurrent calls on {at} and {other} for the same change to {member} both succeeded"

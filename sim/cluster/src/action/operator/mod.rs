@@ -42,6 +42,9 @@ use crate::client::Client;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 
+/// The election timeouts for which an operator repeats a first request that fails.
+const RETRY_ELECTIONS: u64 = 4;
+
 /// Performs the action and waits for it to finish.
 pub(super) async fn run(
     run: &RunContext,
@@ -54,7 +57,7 @@ pub(super) async fn run(
     let mut to_restore = None;
     let mut operator = Operator::of(run, planned.id);
     let is_done = match act {
-        OperatorAction::MoveLeader => operator.move_leader(resolved.group[0]).await.is_ok(),
+        OperatorAction::MoveLeader => operator.move_leader(resolved.group[0]).await,
         OperatorAction::Defragment => operator.defragment(resolved).await,
         OperatorAction::AlarmNospace => operator.alarm(AlarmType::Nospace, planned, resolved).await,
         OperatorAction::AlarmCorrupt => operator.alarm(AlarmType::Corrupt, planned, resolved).await,
@@ -120,14 +123,36 @@ impl Operator {
         self.run.environment.streams.open(choice, self.fault.0.into(), 0)
     }
 
-    async fn compact(&mut self, at: Member) -> bool {
-        let RunContext { spec, recorder, .. } = &self.run;
-        let revision = recorder.compactable_for(&spec.traffic, &self.run.model().serving());
-        if revision <= recorder.compacted() {
-            return false;
+    /// Returns the time until which an action that begins now tries again, if the cluster is not ready for it.
+    fn retry_until_ns(&self) -> u64 {
+        self.run.spec.duration_ns.min(self.run.now_ns() + RETRY_ELECTIONS * self.run.election_ns())
+    }
+
+    /// Pauses before another attempt, unless the time is up.
+    async fn may_retry(&self, until_ns: u64) -> bool {
+        let pause_ns = self.run.election_ns() / 4;
+        let has_time = self.run.now_ns() + pause_ns < until_ns;
+        if has_time {
+            self.client.pause(pause_ns).await;
         }
-        let request = Request::Compact(CompactRequest { revision, physical: true });
-        self.client.call(at, request, spec.traffic.deadline_ns).await.response().is_some()
+        has_time
+    }
+
+    async fn compact(&mut self, at: Member) -> bool {
+        let (run, until_ns) = (self.run.clone(), self.retry_until_ns());
+        loop {
+            let (traffic, recorder) = (&run.spec.traffic, &run.recorder);
+            let revision = recorder.compactable_for(traffic, &run.model().serving());
+            let request = Request::Compact(CompactRequest { revision, physical: true });
+            if revision > recorder.compacted()
+                && self.client.call(at, request, traffic.deadline_ns).await.response().is_some()
+            {
+                return true;
+            }
+            if !self.may_retry(until_ns).await {
+                return false;
+            }
+        }
     }
 
     /// Defragments the members one at a time, as etcd's documentation recommends.

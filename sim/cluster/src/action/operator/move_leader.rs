@@ -8,15 +8,30 @@ use tonic::Status;
 use super::Operator;
 
 impl Operator {
-    /// Transfers leadership to a random other member. That member may be down; the leader must then keep serving.
-    pub(super) async fn move_leader(&self, leader: Member) -> Result<(), Status> {
-        let mut stream = self.stream("heir");
-        let mut candidates = self.run.model().members();
-        candidates.retain(|member| *member != leader);
-        if candidates.is_empty() {
-            return Err(Status::failed_precondition("there is no other member"));
+    /// Transfers leadership to a random other member, and returns whether it succeeded. That member may be down; the
+    /// leader must then keep serving, and the operator tries again with one that can lead.
+    pub(super) async fn move_leader(&self, mut leader: Member) -> bool {
+        let (run, mut stream) = (&self.run, self.stream("heir"));
+        let (mut candidates, until_ns) = (run.model().members(), self.retry_until_ns());
+        loop {
+            candidates.retain(|member| *member != leader);
+            let transferee = candidates.get(stream.below(candidates.len() as u64) as usize);
+            if let Some(&transferee) = transferee
+                && self.transfer(leader, transferee).await.is_ok()
+            {
+                return true;
+            }
+            if run.model().listed_voters().len() < 2 || !self.may_retry(until_ns).await {
+                return false;
+            }
+            leader = run.observer.leader().unwrap_or(leader);
+            let (serving, running) = (run.model().serving(), run.cluster.running());
+            candidates = run.model().listed_voters();
+            candidates.retain(|it| serving.contains(it) && running.contains(it));
         }
-        let transferee = candidates[stream.below(candidates.len() as u64) as usize];
+    }
+
+    async fn transfer(&self, leader: Member, transferee: Member) -> Result<(), Status> {
         let deadline_ns = self.run.spec.traffic.deadline_ns;
         let transferee_id = self.client.listed_id(leader, transferee, SECOND).await?;
         let before = self.client.status(leader, deadline_ns).await?;

@@ -53,11 +53,18 @@ impl Operator {
 
     /// Looks up the member's id, and draws how to replace it. Returns `None` if the lookup fails.
     async fn begin_replacement(&self, member: Member) -> Option<Progress> {
-        let old = Some(self.member_at(self.receiver(member, 0), member).await.ok()??.id);
+        let (until_ns, mut attempt) = (self.retry_until_ns(), 0);
+        let old = loop {
+            match self.member_at(self.receiver(member, attempt), member).await {
+                Ok(listed) => break Some(listed?.id),
+                Err(_) if self.may_retry(until_ns).await => attempt += 1,
+                Err(_) => return None,
+            }
+        };
         Some(Progress { old, is_sent_twice: self.flip("two operators"), ..Progress::of(member) })
     }
 
-    fn flip(&self, choice: &str) -> bool {
+    pub(super) fn flip(&self, choice: &str) -> bool {
         self.stream(choice).below(2) == 0
     }
 

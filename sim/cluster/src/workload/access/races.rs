@@ -18,6 +18,9 @@ use crate::workload::race::{self, Race};
 const DIRECT: ClientNumber = ClientNumber::auxiliary(38);
 const INDIRECT: ClientNumber = ClientNumber::auxiliary(39);
 
+/// The least time for the calls that prepare a user.
+const LEAD_NS: u64 = 250 * MILLISECOND;
+
 pub(super) async fn run_all(root: &Actor) {
     let run = &root.run;
     let has_proxy = run.spec.traffic.calls.proxy_permille > 0;
@@ -45,7 +48,8 @@ async fn run_one(mut user: Actor, planned: &PlannedAction) -> Option<()> {
         user.forget_token();
         user.ensure_token().await.ok()
     };
-    let (race, ()) = Race::begin(&run, planned, run.election_ns() / 2, prepare).await?;
+    let (race, ()) =
+        Race::begin(&run, planned, LEAD_NS.max(run.election_ns() / 2), prepare).await?;
     user.member = race.member;
     match conflict {
         "lock" => end_turn(&race, &user, stream).await,
