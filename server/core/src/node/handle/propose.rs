@@ -10,7 +10,7 @@ use crate::meters::Operation;
 use crate::node::event::{NodeError, Proposal};
 use crate::node::flow::inbox_budget;
 use crate::node::timeout_window::timeout_window;
-use crate::probe;
+use crate::{planted, probe};
 
 impl Handle {
     /// Proposes an internal command, without permission checks, and waits until this member has applied it.
@@ -36,6 +36,10 @@ impl Handle {
         caller: Caller,
         body: &Body,
     ) -> Result<Result<Applied, Rejected>, NodeError> {
+        if self.is_refused_by_alarm(body) {
+            // The cluster may have disarmed it long ago, if this member lags or replays its log.
+            Box::pin(self.read_index()).await?;
+        }
         if body.grows() && !self.has_space() {
             probe!("write refused, no space");
             return Ok(Err(Rejected::NoSpace));
@@ -51,6 +55,17 @@ impl Handle {
             return Ok(Err(Rejected::Corrupt));
         }
         self.submit(caller, body).await
+    }
+
+    fn is_refused_by_alarm(&self, body: &Body) -> bool {
+        if planted!("stale_alarm_refuses_write") {
+            return false;
+        }
+        let cluster = self.store().cluster();
+        // A member with a full disk refuses at once, because it may be unable to catch up.
+        self.0.ballast.is_held()
+            && (body.grows() && !cluster.alarms.is_empty()
+                || body.is_write() && !cluster.corrupt.is_empty())
     }
 
     async fn submit(
