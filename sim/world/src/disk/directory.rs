@@ -212,6 +212,15 @@ impl Volume {
         )
     }
 
+    /// Returns whether `directory` contains the WAL's directory, under a name that is not yet durable.
+    fn has_new_wal(&self, directory: FileId) -> bool {
+        self.names.children(directory).any(|entry @ (name, id)| {
+            id.is_directory()
+                && (self.classify)(&format!("{name}/")) == FileClass::Wal
+                && self.durable_names.children(directory).all(|it| it != entry)
+        })
+    }
+
     pub(super) fn sync_entries(
         &mut self,
         caller: Caller,
@@ -223,6 +232,8 @@ impl Volume {
         let result = self.check(caller.incarnation).and(directory).and_then(|directory| {
             self.check_faults(class, Operation::Sync)?;
             self.allocate(caller.now_ns, Allocation::Sync)?;
+            // A fault of the other files must not cost the whole WAL.
+            let class = if self.has_new_wal(directory) { FileClass::Any } else { class };
             if !self.sync_lies(class) {
                 let (target, up_to) = (Target::Directory(directory), self.ordinal());
                 self.barriers.push(Barrier {

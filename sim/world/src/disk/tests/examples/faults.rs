@@ -189,6 +189,21 @@ fn slow_syncs_are_delayed_and_lying_syncs_are_ignored() {
 }
 
 #[test]
+fn a_lying_sync_of_the_state_spares_a_new_wal() {
+    for (class, bytes) in [(FileClass::State, 5), (FileClass::Any, 0)] {
+        let mut fixture = Fixture::new(1);
+        fixture.disk.inject(fixture.now, FaultId(1), DiskFault::LyingSync { class });
+        fixture.disk.create_dir(fixture.caller(), "wal").result.unwrap();
+        fixture.sync_dir("");
+        let file = fixture.open("wal/1");
+        fixture.write(file, 0, b"entry").unwrap();
+        fixture.sync(file).unwrap();
+        fixture.sync_dir("wal");
+        assert_eq!(fixture.disk.image(fixture.now).bytes(), bytes, "{class:?}");
+    }
+}
+
+#[test]
 fn wal_bytes_are_at_risk_from_a_lying_sync_until_a_real_one() {
     let mut fixture = Fixture::new(1);
     fixture.disk.create_dir(fixture.caller(), "wal").result.unwrap();
