@@ -164,10 +164,17 @@ fn uncompressed(
 
 /// If more settings than this were drawn, the summary shows only `members` and `clients`.
 const DRAWN_MOST: usize = 6;
+/// The most kinds of fault that it names.
+const KINDS_MOST: usize = 16;
 
 /// Summarizes the values that `seed` draws for the scenario's ranges. Returns `None` if the scenario has no ranges.
 pub fn drawn(scenario: &Scenario, seed: u64, probes: &[&str]) -> Option<String> {
-    let streams = streams(scenario, seed);
+    drawn_in(&plan(scenario, seed, &[], probes), scenario, probes)
+}
+
+/// Like [`drawn`], for a plan that may differ from that of [`plan`].
+pub fn drawn_in(plan: &Plan, scenario: &Scenario, probes: &[&str]) -> Option<String> {
+    let streams = streams(scenario, plan.seed);
     let numbers = numbers(scenario, streams);
     let open = &numbers.open;
     let is_shown =
@@ -182,7 +189,6 @@ pub fn drawn(scenario: &Scenario, seed: u64, probes: &[&str]) -> Option<String> 
         Some(format!("no {}, which needs {}", rule.fault.word(), numbers.unmet_need(rule)?))
     }));
     if scenario.swarm.is_some() {
-        let plan = plan(scenario, seed, &[], probes);
         let features = [
             (plan.arbiter().is_some(), "an arbiter"),
             (plan.voters() < plan.members, "replicas"),
@@ -198,8 +204,11 @@ pub fn drawn(scenario: &Scenario, seed: u64, probes: &[&str]) -> Option<String> 
             *kinds.entry(planned.fault.word()).or_default() += 1;
         }
         let often = |count| if count > 1 { format!(" ×{count}") } else { String::new() };
-        let kinds = kinds.into_iter().map(|(word, count)| format!("{word}{}", often(count)));
-        words.push(format!("faults: {}", kinds.collect::<Vec<_>>().join(", ")));
+        let shown =
+            kinds.iter().take(KINDS_MOST).map(|(word, count)| format!("{word}{}", often(*count)));
+        let rest =
+            (kinds.len() > KINDS_MOST).then(|| format!("and {} more", kinds.len() - KINDS_MOST));
+        words.push(format!("faults: {}", shown.chain(rest).collect::<Vec<_>>().join(", ")));
     }
     (!words.is_empty()).then(|| words.join(", "))
 }

@@ -9,8 +9,11 @@ use crate::target::{Cause, Ended};
 
 const REASON_CHARS_MAX: usize = 400;
 
-/// What etcd logs when it learns of its removal. It then shuts down, without a fatal line.
+/// What etcd logs when it learns of its removal. It then shuts down, usually without a fatal line.
 const REMOVED: [&str; 2] = ["removed from the cluster", "permanently removed"];
+
+/// The fatal line of an etcd that shuts down before it has begun to serve clients.
+const STOPPING: &str = "listener failed: server is stopping";
 
 /// How long that shutdown may take, even with the longest pause that a swarm draws (ns).
 const SHUTDOWN_NS: u64 = 30_000_000_000;
@@ -78,10 +81,11 @@ impl Output {
     }
 
     fn cause(&self, now_ns: u64, FatalMessage { text, ending }: &FatalMessage) -> Cause {
+        let is_stopping = matches!(ending, Ending::Exit) || text.ends_with(STOPPING);
         match ending {
             Ending::Panic => Cause::Own,
             _ if reported_disk_error(text).is_some() => Cause::Error(FileClass::Any),
-            Ending::Exit if self.removed_ns.is_some_and(|ns| now_ns <= ns + SHUTDOWN_NS) => {
+            _ if is_stopping && self.removed_ns.is_some_and(|ns| now_ns <= ns + SHUTDOWN_NS) => {
                 Cause::Lost(FileClass::Wal)
             }
             _ if mentions(text, &NOT_A_MEMBER) || mentions(text, &REMOVED) => {
@@ -147,5 +151,8 @@ mod tests {
         let lines =
             ["the member has been permanently removed from the cluster", "a", "b", "c", "d"];
         assert_eq!(ended(&lines, false).cause, Cause::Lost(FileClass::Wal));
+        let fatal = r#"{"level":"fatal","msg":"listener failed","error":"server is stopping"}"#;
+        assert_eq!(ended(&[lines[0], fatal], false).cause, Cause::Lost(FileClass::Wal));
+        assert_eq!(ended(&[fatal], false).cause, Cause::Own);
     }
 }

@@ -77,7 +77,7 @@ impl Programs {
 
     /// Summarizes the values that `seed` draws for the scenario's ranges, if it has any.
     pub fn drawn(&self, scenario: &Scenario, seed: u64) -> Option<String> {
-        planner::drawn(&self.fit(scenario), seed, &probes::drawn())
+        planner::drawn_in(&self.plan(scenario, seed, &[]), &self.fit(scenario), &probes::drawn())
     }
 }
 
