@@ -136,10 +136,9 @@ impl Swarm {
             })
         });
         // A fault with further steps needs the time for them.
-        let drawn = drawn.map(|rule| match rule.then.is_empty() {
-            true => rule,
-            false => FaultRule { at: Draw::between(duration_ns / 20, duration_ns / 2), ..rule },
-        });
+        let early = Draw::between(duration_ns / 20, duration_ns / 2);
+        let drawn =
+            drawn.map(|it| if it.then.is_empty() { it } else { FaultRule { at: early, ..it } });
         let breaks = self.breaks(&kept, members, duration_ns, sources);
         let unrest = self.unrest(&kept, members, duration_ns, sources);
         let mut rules: Vec<FaultRule> = drawn.chain(breaks).chain(unrest).collect();
