@@ -201,7 +201,7 @@ fn bcrypt_verify(password: &str, hash: &str) -> Option<bool> {
     bcrypt::verify(password, hash).ok()
 }
 
-/// A simulated run has few passwords and many logins, and would spend a tenth of its CPU time on repeating this.
+/// A simulated run has few passwords and many logins, so it remembers each result.
 #[cfg(madsim)]
 fn bcrypt_verify(password: &str, hash: &str) -> Option<bool> {
     use std::cell::RefCell;
