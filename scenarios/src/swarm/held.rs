@@ -79,28 +79,46 @@ impl Swarm {
         probes: &[&str],
         sources: &impl Sources,
     ) -> Vec<FaultRule> {
+        let state =
+            |ordinal| self.held_state(ordinal, members, (duration_ns, probes), sources, |_| true);
+        (0..self.held_count(sources)).filter_map(state).flatten().collect()
+    }
+
+    /// Draws the number of states that this seed holds.
+    pub(super) fn held_count(&self, sources: &impl Sources) -> u64 {
+        if !self.adds(Feature::HeldStates, sources) {
+            return 0;
+        }
+        sources.source("swarm held states", 0).between(1, 2)
+    }
+
+    /// Draws the faults of one state, from the states whose faults are all possible.
+    pub(super) fn held_state(
+        &self,
+        ordinal: u64,
+        members: u32,
+        (duration_ns, probes): (u64, &[&str]),
+        sources: &impl Sources,
+        is_possible: impl Fn(&FaultRule) -> bool,
+    ) -> Option<Vec<FaultRule>> {
         // Damage would use up the fault budget that the swarm's own faults need.
         let is_allowed = |rule: &FaultRule| {
             let word = rule.fault.word();
             self.draws(word) || !rule.fault.damages() && !self.without.iter().any(|it| it == word)
         };
-        let one =
-            |ordinal: u64| {
-                let drawn = |state| faults(state, ordinal, members, duration_ns, probes, sources);
-                let mut possible: Vec<_> = STATES.iter().filter_map(drawn).collect();
-                possible.retain(|rules| rules.iter().all(|it| is_allowed(it) && it.fits(members)));
-                let last = possible.len().checked_sub(1)? as u64;
-                Some(possible.swap_remove(
-                    sources.source("swarm held state", ordinal).between(0, last) as usize,
-                ))
-            };
-        if !self.adds(Feature::HeldStates, sources) {
-            return Vec::new();
-        }
-        (0..sources.source("swarm held states", 0).between(1, 2))
-            .filter_map(one)
-            .flatten()
-            .collect()
+        let drawn = |state| {
+            let mut rules = faults(state, ordinal, members, duration_ns, probes, sources)?;
+            // The stall and its cause make the state. Without the others, the usual traffic meets it.
+            let mut others = rules.split_off(2);
+            others.retain(|it| is_allowed(it) && is_possible(it));
+            Some([rules, others].concat())
+        };
+        let mut states: Vec<_> = STATES.iter().filter_map(drawn).collect();
+        states
+            .retain(|it| it.iter().all(|it| is_allowed(it) && it.fits(members) && is_possible(it)));
+        let last = states.len().checked_sub(1)? as u64;
+        let at = sources.source("swarm held state", ordinal).between(0, last);
+        Some(states.swap_remove(at as usize))
     }
 }
 

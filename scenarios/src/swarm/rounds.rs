@@ -6,7 +6,9 @@
 use super::fault_rules::rule;
 use super::triggers::{self, Cause, Needs};
 use super::{Setup, Swarm, draw, sharpen};
-use crate::fault::{self, DiskFault, Fault, FaultRule, MemberState, ProcessFault, Target, Trigger};
+use crate::fault::{
+    self, DiskFault, Fault, FaultRule, Group, MemberState, ProcessFault, Target, Trigger,
+};
 use crate::number::Number;
 use crate::settings::{Random as _, Sources};
 use crate::time::{Draw, SECOND};
@@ -65,7 +67,8 @@ impl Swarm {
         rounds.add_held_states();
         let is_placed: Vec<bool> =
             (0..).zip(rules.iter_mut()).map(|(ordinal, rule)| rounds.aim(rule, ordinal)).collect();
-        let delay_ns = rounds.end_ns - start_ns;
+        // A script has no operations for the added time.
+        let delay_ns = if setup.is_scripted { 0 } else { rounds.end_ns - start_ns };
         for (ordinal, (rule, is_placed)) in (0..).zip(rules.iter_mut().zip(is_placed)) {
             let random = &mut sources.source("swarm sharpen", ordinal);
             sharpen::parameters(rule, setup, random);
@@ -94,6 +97,14 @@ fn is_mild(rule: &FaultRule) -> bool {
         Disk(SlowDisk { .. } | SlowSync { .. }) | Process(ProcessFault::SlowCpu { .. })
     );
     rule.every.is_none() && (is_slowdown || matches!(rule.fault, Link(_) | Clock(_) | Client(_)))
+}
+
+/// Makes a fault start at its time. Without a trigger, no member is struck.
+fn remove_trigger(rule: &mut FaultRule) {
+    rule.after = None;
+    if rule.target == Target::Group(Group::Struck) {
+        rule.target = Target::Group(rule.fault.kind().usual_target);
+    }
 }
 
 /// Delays a fault. A cluster is still founded at once, but it grows later.
@@ -129,16 +140,21 @@ impl<S: Sources> Rounds<'_, S> {
 
     fn add_held_states(&mut self) {
         let Rounds { swarm, setup, duration_ns, probes, sources, .. } = *self;
-        let rules = swarm.held_states(setup.members, duration_ns, probes, sources);
-        // The faults of a state follow the one that waits for nothing.
-        for state in rules.chunk_by(|_, next| next.after.is_some()) {
-            let damages = state.iter().any(|it| it.fault.damages());
-            if state.iter().all(|it| setup.allows(it)) && (!damages || self.take_spare()) {
-                let start_ns = self.begin(HELD_ROUND);
-                let at = |it: &FaultRule| start_ns + if it.after.is_none() { LEAD_NS } else { 0 };
-                let moved = |it: &FaultRule| FaultRule { at: Draw::exactly(at(it)), ..it.clone() };
-                self.added.extend(state.iter().map(moved));
-            }
+        for ordinal in 0..swarm.held_count(sources) {
+            let has_spare = self.spare_members > 0;
+            let is_possible =
+                |it: &FaultRule| setup.allows(it) && (has_spare || !it.fault.damages());
+            let time = (duration_ns, probes);
+            let Some(state) = swarm.held_state(ordinal, setup.members, time, sources, is_possible)
+            else {
+                continue;
+            };
+            self.spare_members -= u32::from(state.iter().any(|it| it.fault.damages()));
+            let start_ns = self.begin(HELD_ROUND);
+            self.added.extend(state.into_iter().map(|it| {
+                let at_ns = start_ns + if it.after.is_none() { LEAD_NS } else { 0 };
+                FaultRule { at: Draw::exactly(at_ns), ..it }
+            }));
         }
     }
 
@@ -147,7 +163,7 @@ impl<S: Sources> Rounds<'_, S> {
         let is_election = rule.after == Some(Trigger::LeaderElected);
         // One election would serve only the first repetition, and maintenance would wreck the later rounds.
         if is_election && (rule.every.is_some() || matches!(rule.fault, Fault::Maintenance(_))) {
-            rule.after = None;
+            remove_trigger(rule);
         }
         if self.swarm.aimed == 0 || rule.every.is_some() || !rule.fits(self.setup.members) {
             return false;
@@ -164,7 +180,7 @@ impl<S: Sources> Rounds<'_, S> {
             (_, None) => return false,
         };
         if rule.fault.damages() && !self.take_spare() {
-            rule.after = None;
+            remove_trigger(rule);
             return false;
         }
         let Some((trigger, needs)) = self.possible(trigger, ordinal) else { return false };

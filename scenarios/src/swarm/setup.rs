@@ -18,6 +18,7 @@ pub struct Setup<'a> {
     pub(super) election_ns: u64,
     /// The factor by which the planner then divides that time.
     pub(super) compression: u64,
+    pub(super) is_scripted: bool,
 }
 
 impl<'a> Setup<'a> {
@@ -30,7 +31,22 @@ impl<'a> Setup<'a> {
     ) -> Setup<'a> {
         let voters = members.saturating_sub(cluster.replicas as u32).max(1);
         let election_ns = cluster.election_ms * MILLISECOND;
-        Setup { members, voters, cluster, limits, traffic, election_ns, compression: 1 }
+        Setup {
+            members,
+            voters,
+            cluster,
+            limits,
+            traffic,
+            election_ns,
+            compression: 1,
+            is_scripted: false,
+        }
+    }
+
+    /// Describes a run whose clients follow a script.
+    #[must_use]
+    pub fn scripted(self) -> Setup<'a> {
+        Setup { is_scripted: true, ..self }
     }
 
     /// Describes a run whose faults will be `factor` times as short as drawn, with this election timeout.

@@ -1,6 +1,7 @@
 //! The triggers at which a swarm aims its faults, and what each needs: a setting, and a fault that brings it about.
 
 use super::Setup;
+use crate::fault::executable::KERNEL_PROBES;
 use crate::fault::{Group, MemberState, Trigger};
 
 /// A fault that makes some triggers occur. Times are in election timeouts.
@@ -28,6 +29,7 @@ const DIVERGENCE: Cause =
     Cause { kinds: &["partition", "isolate"], lasts: 5, round: 6, voters: 3, ..RESTART };
 const TRANSFER: Cause = Cause { kinds: &["move_leader"], round: 3, voters: 2, ..RESTART };
 const COMPACTION: Cause = Cause { kinds: &["compact"], target: Group::Any, round: 2, ..RESTART };
+const DEFRAGMENTATION: Cause = Cause { kinds: &["defragment"], ..COMPACTION };
 const REPAIR: Cause =
     Cause { kinds: &["wipe"], target: Group::Follower, round: 6, voters: 3, ..RESTART };
 /// A new member needs a snapshot at once. For an absent one, the leader keeps its log for most of a short run.
@@ -110,6 +112,9 @@ pub(super) fn needs(trigger: &Trigger) -> Option<Needs> {
         Trigger::State(State::Probing) => after(DIVERGENCE),
         Trigger::State(State::SendingSnapshot | State::ReplacingState) => after(REPLACEMENT),
         Trigger::State(_) => TRAFFIC,
+        // Only a swarm of an executable aims at these.
+        Trigger::Probe(probe) if probe == "state defragmented" => after(DEFRAGMENTATION),
+        Trigger::Probe(probe) if KERNEL_PROBES.contains(&probe.as_str()) => TRAFFIC,
         Trigger::Probe(probe) => PROBE_NEEDS[CRASH_PROBES.iter().position(|it| it == probe)?],
         Trigger::Revision(_) | Trigger::Fault(_) => return None,
     })

@@ -217,7 +217,7 @@ fn apply_to_members(writer: &mut Writer<'_>, change: &MemberChange) -> Result<Ap
 ///
 /// # Source
 /// etcd `apply/uber_apply.go`, `applierV3Capped` and `applierV3Corrupt`.
-fn alarm_rejection(cluster: &Cluster, body: &Body) -> Option<Rejected> {
+pub(crate) fn alarm_rejection(cluster: &Cluster, body: &Body) -> Option<Rejected> {
     if body.is_write() && !cluster.corrupt.is_empty() {
         return Some(Rejected::Corrupt);
     }

@@ -53,18 +53,18 @@ impl Scheduler for RunContext {
 /// If a fault targets members that earlier faults hit, and all are down, waits for as long as the fault may until one
 /// restarts. Returns the time if it waited.
 async fn await_restart(run: &RunContext, planned: &PlannedAction) -> Option<u64> {
-    const POLL_NS: u64 = 2_000_000;
     let (until_ns, struck) = (planned.start.as_ref()?.until_ns, planned.involved(run));
     let waits = planned.target == Target::Group(Group::Struck)
         && !struck.is_empty()
         && !planned.action.kind().targets.strikes_stopped
         && !matches!(planned.action.fault(), Some(Fault::Maintenance(_)));
     let mut now_ns = None;
-    while waits
-        && run.now_ns() + POLL_NS < until_ns
-        && !run.cluster.running().iter().any(|it| struck.contains(it))
-    {
-        run.sleep_ns(POLL_NS).await;
+    while waits && !run.cluster.running().iter().any(|it| struck.contains(it)) {
+        tokio::select! {
+            biased;
+            () = run.sleep_until(until_ns) => return Some(run.now_ns()),
+            () = run.cluster.next_start() => {}
+        }
         now_ns = Some(run.now_ns());
     }
     now_ns

@@ -36,7 +36,7 @@ use mettle_world::host::moved_peer_url;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 use mettle_world::trace::Kind;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::target::{Boot, Target};
 pub use condition::Condition;
@@ -57,7 +57,7 @@ struct Inner {
     events: mpsc::UnboundedSender<Event>,
     members: BTreeMap<Member, Mutex<MemberProcess>>,
     exits: Mutex<Vec<Stop>>,
-    started: Notify,
+    started: watch::Sender<()>,
     /// Whether a power loss may leave a sector half written.
     tears_sectors: bool,
 }
@@ -181,7 +181,7 @@ impl Cluster {
         }
         let (observer, handle, exits) = (observer.clone(), Handle::current(), Mutex::default());
         let tears_sectors = target.capabilities().survives_torn_sectors || spec.unrestricted;
-        let started = Notify::new();
+        let started = watch::Sender::new(());
         let inner =
             Inner { environment, observer, handle, events, members, exits, started, tears_sectors };
         let cluster = Cluster(Arc::new(inner));
@@ -229,12 +229,12 @@ impl Cluster {
             Some(BootArgs { boot, platform, stop: stop_requested });
         self.note(number, format_args!("starts (boot {})", member.boot_number));
         self.0.handle.restart(member.node);
-        self.0.started.notify_one();
+        self.0.started.send_replace(());
     }
 
-    /// Waits until a member has started since the last call. Only one task may call this.
+    /// Waits until any member starts.
     pub(crate) async fn next_start(&self) {
-        self.0.started.notified().await;
+        self.0.started.subscribe().changed().await.expect("the cluster holds the sender");
     }
 
     /// Starts a process other than the server on a stopped member's machine.

@@ -22,9 +22,8 @@ impl Rules {
         numbers: &Numbers,
         streams: Streams,
         probes: &[&str],
-        has_rounds: bool,
     ) -> Rules {
-        let drawn = drawn(scenario, numbers, streams, probes, has_rounds);
+        let drawn = drawn(scenario, numbers, streams, probes);
         let (mut kept, mut left_out, is_alone) = with_witnesses(drawn);
         let setup = numbers.setup(scenario);
         let mut is_founded = scenario.faults.iter().any(|rule| rule.fault.word() == "found");
@@ -33,7 +32,7 @@ impl Rules {
             _ => !setup.allows(rule),
         }));
         left_out.extend(orphans(&mut kept, numbers));
-        let swarm = scenario.swarm.as_ref().filter(|_| has_rounds && !is_alone);
+        let swarm = scenario.swarm.as_ref().filter(|_| !is_alone);
         let time = (scenario.duration_ns, probes);
         let rounds_ns = swarm.map_or(0, |it| it.arrange(&mut kept, setup, time, &streams));
         let unfit = kept.iter().filter(|rule| numbers.unmet_need(rule).is_some());
@@ -47,7 +46,6 @@ fn drawn(
     numbers: &Numbers,
     streams: Streams,
     probes: &[&str],
-    has_rounds: bool,
 ) -> Vec<FaultRule> {
     let Some(swarm) = &scenario.swarm else { return Vec::new() };
     let (members, duration_ns) = (numbers.members, scenario.duration_ns);
@@ -57,9 +55,6 @@ fn drawn(
     for process in [Group::PROXY, Group::CACHE] {
         let faults = swarm.client_faults(process, duration_ns, &streams);
         rules.extend(faults.into_iter().filter(|rule| numbers.unmet_need(rule).is_none()));
-    }
-    if !has_rounds {
-        rules.extend(swarm.held_states(members, duration_ns, probes, &streams));
     }
     rules.extend(swarm.drill(&streams));
     rules.extend(swarm.recovery_faults(members, duration_ns, &streams));
@@ -115,11 +110,17 @@ mod tests {
         let mut all = Vec::new();
         for streams in (1..200).map(Streams::new) {
             let numbers = super::super::numbers(&swarm, streams);
-            let Rules { kept, dropped: words, .. } =
-                Rules::draw(&swarm, &numbers, streams, NAMES, false);
-            let possible = kept.iter().filter(|rule| rule.fits(numbers.members)).count();
-            let wanted = swarm.faults.len() + drawn(&swarm, &numbers, streams, NAMES, false).len();
-            assert_eq!(possible + words.len(), wanted);
+            let Rules { kept, dropped: words, .. } = Rules::draw(&swarm, &numbers, streams, NAMES);
+            let possible = kept.iter().filter(|rule| numbers.unmet_need(rule).is_none());
+            let mut listed: Vec<&str> = possible.map(|rule| rule.fault.word()).collect();
+            listed.extend(words.iter().map(String::as_str));
+            for rule in drawn(&swarm, &numbers, streams, NAMES) {
+                let at = listed.iter().position(|word| *word == rule.fault.word());
+                listed.swap_remove(at.unwrap_or_else(|| panic!("{rule:?} has vanished")));
+            }
+            let is_aimless =
+                |it: &&FaultRule| it.target == Target::Group(Group::Struck) && it.after.is_none();
+            assert_eq!(kept.iter().find(is_aimless), None);
             all.extend(words);
         }
         assert!(all.iter().any(|word| word == "rollback"));

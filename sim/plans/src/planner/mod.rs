@@ -41,38 +41,26 @@ const IDS_PER_STEP: u32 = 10_000_000;
 
 /// Draws the plan of a run. `probes` are those at which a swarm may aim its faults.
 pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant], probes: &[&str]) -> Plan {
+    let mut plan = without_quiet_period(scenario, seed, plants, probes);
     // A script has no operations for the added time.
-    let may_extend = scenario.swarm.is_some() && scenario.tape.is_none();
-    let mut plan = until_last_fault(scenario, seed, plants, probes, may_extend);
-    if may_extend {
+    if scenario.swarm.is_some() && scenario.tape.is_none() {
         quiet::append(&mut plan, short::scenario(scenario, streams(scenario, seed)).is_some());
     }
     plan
 }
 
-/// Like [`plan`], but a swarm has no rounds, and its faults last until the traffic ends. For a harness with its own
-/// quiet period.
+/// Like [`plan`], but a swarm's faults last until the traffic ends. For a harness with its own quiet period.
 pub fn without_quiet_period(
     scenario: &Scenario,
     seed: u64,
     plants: &[Plant],
     probes: &[&str],
 ) -> Plan {
-    until_last_fault(scenario, seed, plants, probes, false)
-}
-
-fn until_last_fault(
-    scenario: &Scenario,
-    seed: u64,
-    plants: &[Plant],
-    probes: &[&str],
-    has_rounds: bool,
-) -> Plan {
     let streams = streams(scenario, seed);
     let short = short::scenario(scenario, streams);
     let drawn = short.as_ref().unwrap_or(scenario);
     let numbers = numbers(drawn, streams);
-    let rules = Rules::draw(drawn, &numbers, streams, probes, has_rounds);
+    let rules = Rules::draw(drawn, &numbers, streams, probes);
     let mut plan = uncompressed(drawn, seed, numbers, rules, plants);
     if short.is_some() {
         short::compress(&mut plan);
@@ -184,7 +172,7 @@ pub fn drawn_in(plan: &Plan, scenario: &Scenario, probes: &[&str]) -> Option<Str
     if words.len() < open.drawn.len() {
         words.push(format!("{} more in plan.json", open.drawn.len() - words.len()));
     }
-    let rules = Rules::draw(scenario, &numbers, streams, probes, false).kept;
+    let rules = Rules::draw(scenario, &numbers, streams, probes).kept;
     words.extend(rules.iter().filter_map(|rule| {
         Some(format!("no {}, which needs {}", rule.fault.word(), numbers.unmet_need(rule)?))
     }));
@@ -232,6 +220,7 @@ impl Numbers {
 
     fn setup(&self, scenario: &Scenario) -> Setup<'_> {
         let setup = Setup::new(self.members, &self.cluster, &self.limits, &self.traffic);
+        let setup = if scenario.tape.is_some() { setup.scripted() } else { setup };
         let election_ms = short::election_ms(&self.cluster, &self.network);
         let is_short = short::scenario(scenario, self.open.streams).is_some();
         if is_short { setup.compressed(short::FACTOR, election_ms) } else { setup }

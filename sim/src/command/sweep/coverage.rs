@@ -83,7 +83,10 @@ impl Unreached {
             .filter(|text| !NOT_SERVED.contains(text) && !NOT_RECORDED.contains(text))
             .map(refusal);
         let answers = refusals.chain(ANSWERS.map(ToOwned::to_owned));
-        let missed = |name: &str| (!has(probes, name)).then(|| name.to_owned());
+        // Only the built-in server reports its probes.
+        let reports =
+            !probes.keys().any(|name| mettle_scenarios::fault::executable::is_probe(name));
+        let missed = |name: &str| (reports && !has(probes, name)).then(|| name.to_owned());
         Unreached {
             demanded: demanded(&guarantees, probes, seen),
             guarantees,
@@ -91,7 +94,7 @@ impl Unreached {
             answers: answers.filter(|name| !has(seen, name)).collect(),
             probes: NAMES.iter().copied().chain(refusal_probes()).filter_map(missed).collect(),
             refusals: refusal_probes().filter_map(missed).collect(),
-            limits: mettle_harness::limits::unreached(|name| has(probes, name)),
+            limits: mettle_harness::limits::unreached(|name| !reports || has(probes, name)),
             recovery_rows: recovery_rows()
                 .filter(|it| !has(seen, &it.1))
                 .map(|it| it.0.to_owned())

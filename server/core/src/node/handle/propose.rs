@@ -3,6 +3,7 @@
 use tokio::sync::oneshot;
 
 use super::Handle;
+use crate::apply::alarm_rejection;
 use crate::auth::Caller;
 use crate::command::{Alarm, Applied, AuthError, Body, Draft, Proposable, ProposalId, Rejected};
 use crate::log::log;
@@ -61,11 +62,8 @@ impl Handle {
         if planted!("stale_alarm_refuses_write") {
             return false;
         }
-        let cluster = self.store().cluster();
         // A member with a full disk refuses at once, because it may be unable to catch up.
-        self.0.ballast.is_held()
-            && (body.grows() && !cluster.alarms.is_empty()
-                || body.is_write() && !cluster.corrupt.is_empty())
+        self.0.ballast.is_held() && alarm_rejection(&self.store().cluster(), body).is_some()
     }
 
     async fn submit(
