@@ -254,6 +254,15 @@ impl DiskHandle {
         self.beside(member, |volume| volume.snapshot())
     }
 
+    /// Lets `read` see the durable bytes of the member's files. Like [`DiskHandle::snapshot`], it only observes.
+    pub fn view_durable<T>(
+        &self,
+        member: Member,
+        read: impl FnOnce(super::DurableView<'_>) -> T,
+    ) -> T {
+        self.beside(member, |volume| read(super::DurableView(volume)))
+    }
+
     /// Restores the disk of `member` to `image`. The member's process must be stopped.
     pub fn roll_back(&self, id: FaultId, member: Member, image: &super::Image) {
         self.replace(id, member, |volume, now_ns| volume.roll_back(now_ns, image));

@@ -33,6 +33,8 @@ pub enum Profile {
     /// Like ext4 with `data=ordered`. Metadata commits in order, at any sync or after 5 s. Data is written before the
     /// size that exposes it, before its file replaces another, or after 30 s.
     Journalled,
+    /// Like `Posix`, but unsynced changes of unrelated names survive in any combination, not only in order.
+    Unordered,
 }
 
 impl fmt::Display for Profile {
@@ -40,6 +42,7 @@ impl fmt::Display for Profile {
         f.write_str(match self {
             Profile::Posix => "posix",
             Profile::Journalled => "journalled",
+            Profile::Unordered => "unordered",
         })
     }
 }

@@ -33,6 +33,7 @@ mod contents;
 mod crash_point;
 mod data;
 mod directory;
+mod durable_view;
 #[cfg(unix)]
 mod export;
 mod fault;
@@ -72,6 +73,7 @@ pub use adapter::SimDisk;
 pub use directory::Entry;
 #[cfg(not(feature = "platform"))]
 pub use directory::Open;
+pub use durable_view::DurableView;
 pub use fault::{DiskEffect, DiskFault, FailedSync};
 pub use file::{FileClass, FileId};
 pub use handle::DiskHandle;

@@ -9,6 +9,7 @@ use super::data::Change;
 use super::file::{FileClass, FileId};
 use super::journal::{Journal, OrderedLoss, Profile};
 use super::loss_report::LossReport;
+use super::tree::NameChange;
 use super::volume::{Flavor, Target, Volume};
 use crate::sabotaged;
 use crate::stream::{FaultId, MILLION, Stream};
@@ -221,10 +222,22 @@ impl Volume {
             Keep::Subset => drawn,
         };
         let kept = journal.map_or(kept, |it| ops.partition_point(|op| op.ordinal < it.committed));
-        for op in &ops[..kept] {
-            self.durable_names.apply(&op.change);
+        let is_unordered = self.profile == Profile::Unordered
+            && matches!(loss.policy.keep, Keep::Prefix | Keep::Subset);
+        let mut lost: Vec<&NameChange> = Vec::new();
+        for (at, change) in ops.iter().map(|op| &op.change).enumerate() {
+            let survives = if is_unordered {
+                loss.stream.below(2) == 0 && !lost.iter().any(|it| change.depends_on(it))
+            } else {
+                at < kept
+            };
+            if survives {
+                self.durable_names.apply(change);
+            } else {
+                lost.push(change);
+            }
         }
-        loss.effect.names_lost = (ops.len() - kept) as u64;
+        loss.effect.names_lost = lost.len() as u64;
         self.durable_names.prune();
         self.names = self.durable_names.clone();
         self.drop_unnamed();
@@ -320,5 +333,32 @@ impl Loss {
         } else {
             self.effect.sectors_lost += 1;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::super::tests::Fixture;
+    use super::*;
+
+    #[test]
+    fn only_an_unordered_disk_keeps_a_later_name_without_an_earlier_one() {
+        let outcomes = |profile| -> BTreeSet<[bool; 2]> {
+            let survivors = |seed| {
+                let mut fixture = Fixture::new(seed);
+                fixture.disk.set_profile(profile);
+                let names = ["earlier", "later"];
+                for name in names {
+                    fixture.open(name);
+                }
+                fixture.lose_power(PowerLoss::clean(Keep::Subset));
+                names.map(|it| fixture.disk.entry(it).is_some())
+            };
+            (0..40).map(survivors).collect()
+        };
+        assert!(!outcomes(Profile::Posix).contains(&[false, true]));
+        assert_eq!(outcomes(Profile::Unordered).len(), 4);
     }
 }

@@ -58,6 +58,12 @@ impl NameChange {
         second.into_iter().chain([file])
     }
 
+    /// Returns whether this change needs an earlier one, because they share a name or a file.
+    pub(super) fn depends_on(&self, earlier: &NameChange) -> bool {
+        self.names().any(|name| earlier.names().any(|it| it == name))
+            || self.files().any(|file| earlier.files().any(|it| it == file))
+    }
+
     /// Returns the file that loses a name without getting another.
     pub(super) fn removed(&self) -> Option<FileId> {
         match *self {
