@@ -1,7 +1,7 @@
 //! A request to freeze one thread, and the choice of the point at which it does.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::task::Waker;
 
 /// At first, a thread freezes at one in this many new places.
@@ -20,11 +20,11 @@ pub struct ThreadFreeze {
 }
 
 #[derive(Debug, Default)]
-struct Thaw(OnceLock<Waker>);
+struct Thaw(Mutex<Option<Waker>>);
 
 impl Drop for Thaw {
     fn drop(&mut self) {
-        if let Some(waker) = self.0.take() {
+        if let Ok(Some(waker)) = self.0.get_mut().map(Option::take) {
             waker.wake();
         }
     }
@@ -68,10 +68,11 @@ impl Request {
         (one_in >> doublings.min(63)).max(1)
     }
 
-    /// Reports that the thread of `waker` is frozen, unless the request is cancelled.
+    /// Notes that the thread of `waker` is frozen, and reports that the first time, unless the request is cancelled.
     pub(crate) fn grant(&mut self, waker: Waker) {
-        if let Some((thaw, on_frozen)) = self.thaw.upgrade().zip(self.on_frozen.take()) {
-            thaw.0.get_or_init(|| waker);
+        let Some(thaw) = self.thaw.upgrade() else { return };
+        *thaw.0.lock().expect("no holder panics") = Some(waker);
+        if let Some(on_frozen) = self.on_frozen.take() {
             on_frozen();
         }
     }

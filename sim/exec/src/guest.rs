@@ -1,6 +1,7 @@
 //! What the kernel needs from a traced process and its threads.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
@@ -25,6 +26,8 @@ pub(crate) struct Traced {
     pub(crate) breakpoints: RefCell<Option<Breakpoints>>,
     /// The requests that have no thread yet.
     pub(crate) freezes: RefCell<Vec<Request>>,
+    /// The requests of each frozen goroutine that has left its thread, by the goroutine's address.
+    pub(crate) parked: RefCell<BTreeMap<u64, Vec<Request>>>,
     pub(crate) channel: Option<RefCell<Channel>>,
     view: View,
     on_event: RefCell<Box<dyn FnMut(Event)>>,
@@ -41,7 +44,7 @@ impl Traced {
         tuning: Tuning,
     ) -> Traced {
         let (guest, lines, on_event) = (guest.into(), lines.into(), on_event.into());
-        let (digest, breakpoints, freezes) = Default::default();
+        let (digest, breakpoints, freezes, parked) = Default::default();
         let channel = channel.map(RefCell::new);
         Traced {
             guest,
@@ -49,6 +52,7 @@ impl Traced {
             digest,
             breakpoints,
             freezes,
+            parked,
             channel,
             view,
             on_event,

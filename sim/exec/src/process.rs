@@ -151,6 +151,7 @@ impl Process {
     }
 
     /// Freezes the thread that is at a breakpoint, or else one at a seeded call or clock read. The others go on.
+    /// At a function of Go, only the goroutine is frozen.
     ///
     /// Places that the program seldom passes, and that look like work, are likelier. The search can take half a second,
     /// or longer if all threads sleep. A later poll calls `on_frozen`, under the rules for a command's callbacks.

@@ -4,6 +4,7 @@ use object::{Object, ObjectSection};
 
 use super::elf::{Elf, pointer, read};
 use super::names::{matches, string_at};
+use crate::breakpoints::Prologue;
 
 /// The first byte of a table from Go 1.16 or 1.17, which has addresses where later ones have 32-bit offsets.
 const WIDE: u8 = 0xfa;
@@ -30,8 +31,8 @@ fn locate(elf: &Elf) -> Option<u64> {
     merged.address().checked_add(8 * merged.data().ok()?.chunks(8).position(is_header)? as u64)
 }
 
-/// Returns the name and address of each match, or `None` if the table cannot be read.
-pub(super) fn find<'a>(elf: &Elf, names: &[&'a str]) -> Option<Vec<(&'a str, u64)>> {
+/// Returns the name, the entry and the prologue of each match, or `None` if the table cannot be read.
+pub(super) fn find<'a>(elf: &Elf, names: &[&'a str]) -> Option<Vec<(&'a str, u64, Prologue)>> {
     let Some(table) = locate(elf) else { return Some(Vec::new()) };
     let part = |offset: u64, len| read(elf, table.checked_add(offset)?, len);
     let header = part(0, 72).filter(|it| is_header(it))?;
@@ -51,8 +52,13 @@ pub(super) fn find<'a>(elf: &Elf, names: &[&'a str]) -> Option<Vec<(&'a str, u64
                 WIDE => pointer(elf, table.checked_add(start + pair)?)?,
                 _ => text_start(elf, table)?.checked_add(u32_at(functions, pair)?.into())?,
             };
-            let frame_sizes = part(values + u64::from(u32_at(functions, fields + 12)?), 3)?;
-            found.push((*name, entry.checked_add(prologue_len(frame_sizes))?));
+            let frame_sizes = part(values + u64::from(u32_at(functions, fields + 12)?), 6)?;
+            let (code_bytes, stack_bytes) = first_frame(frame_sizes).unwrap_or_default();
+            found.push((
+                *name,
+                entry,
+                Prologue { code_bytes, stack_bytes, has_register: header[0] != WIDE },
+            ));
         }
     }
     Some(found)
@@ -66,8 +72,12 @@ fn text_start(elf: &Elf, table: u64) -> Option<u64> {
     }
 }
 
-/// Returns the offset at which a function first has a frame. The code before it runs again if the stack must grow.
-fn prologue_len(frame_sizes: &[u8]) -> u64 {
-    // The size starts at 0 (encoded as 2), holds for `len` bytes, and then changes.
-    if let [2, len @ ..0x80, 1..=u8::MAX] = *frame_sizes { len.into() } else { 0 }
+/// Returns the offset at which a function first has a frame, and that frame's size. The code before it runs again if
+/// the stack must grow.
+fn first_frame(frame_sizes: &[u8]) -> Option<(u64, u64)> {
+    // The size starts at 0 (encoded as 2), holds for `len` bytes, and then changes by a zigzag varint.
+    let [2, len @ ..0x80, change @ ..] = frame_sizes else { return None };
+    let change = &change[..=change.iter().position(|byte| *byte < 0x80)?];
+    let zigzag = change.iter().rfold(0, |high, byte| high << 7 | u64::from(byte & 0x7f));
+    (zigzag > 0).then_some(((*len).into(), zigzag / 2))
 }

@@ -10,13 +10,13 @@ use std::path::Path;
 
 use object::{Object, ReadCache};
 
-use crate::breakpoints::Function;
+use crate::breakpoints::{Function, Prologue};
 use elf::Elf;
 
 /// How much of a function's code is compared with the running program, in bytes.
 const CODE_BYTES: u64 = 16;
 
-/// Returns a function for each match in the function table of Go 1.16 to 1.26, or else in the ELF symbols.
+/// Returns a function for each match in the function table of Go 1.16 to 1.27, or else in the ELF symbols.
 ///
 /// A name matches a whole symbol, or its end after `/`, `.` or `::`. Rust paths have no generic arguments, and name a
 /// trait's method by its type. Shared libraries are not searched, and inlined calls do not reach the function.
@@ -40,19 +40,23 @@ fn search(program: &Path, names: &[&str]) -> io::Result<Vec<Function>> {
     let file = ReadCache::new(File::open(program)?);
     let elf = Elf::parse(&file).map_err(|_| invalid("it is not an intact 64-bit ELF file"))?;
     let mut names: Vec<_> = names.iter().copied().filter(|it| !it.is_empty()).collect();
-    let mut found = go::find(&elf, &names)
-        .ok_or_else(|| invalid("its function table is damaged, or not from Go 1.16 to 1.26"))?;
+    let of_go = go::find(&elf, &names)
+        .ok_or_else(|| invalid("its function table is damaged, or not from Go 1.16 to 1.27"))?;
+    let behind_prologue =
+        |(name, entry, it): (_, u64, Prologue)| (name, entry.wrapping_add(it.code_bytes), Some(it));
+    let mut found: Vec<_> = of_go.into_iter().map(behind_prologue).collect();
     names.retain(|name| !found.iter().any(|it| it.0 == *name));
     if !names.is_empty() {
-        found.extend(elf::find(&elf, &names).ok_or_else(|| invalid("its symbols are damaged"))?);
+        let others = elf::find(&elf, &names).ok_or_else(|| invalid("its symbols are damaged"))?;
+        found.extend(others.into_iter().map(|(name, address)| (name, address, None)));
     }
     found.sort_unstable();
     found.dedup();
-    let describe = |(name, address): (&str, u64)| {
+    let describe = |(name, address, prologue): (&str, u64, _)| {
         let code = elf::read(&elf, address, CODE_BYTES)
             .ok_or_else(|| invalid("a function is outside the file"))?;
         let offset = address.wrapping_sub(elf.entry());
-        Ok(Function { name: name.to_owned(), offset, code: code.to_vec() })
+        Ok(Function { name: name.to_owned(), offset, code: code.to_vec(), prologue })
     };
     found.into_iter().map(describe).collect()
 }

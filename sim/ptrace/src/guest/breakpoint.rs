@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use libc::user_regs_struct as Registers;
 
-use super::Guest;
+use super::{Guest, ThreadId};
 use crate::error::Result;
 use crate::tracee::{Event, Tracee};
 
@@ -46,6 +46,14 @@ impl Guest {
     /// Returns the address at which the program's own entry point is loaded.
     pub fn entry(&self) -> u64 {
         self.entry
+    }
+
+    /// Moves a thread at a breakpoint back over `code_bytes` of code, which has pushed `stack_bytes`. It stops there
+    /// again when it next arrives.
+    pub fn rewind(&mut self, thread: ThreadId, code_bytes: u64, stack_bytes: u64) {
+        let r = &mut self.threads.get(thread).registers;
+        self.breakpoints.reported.remove(&(r.rip, r.rsp));
+        (r.rip, r.rsp) = (r.rip - code_bytes, r.rsp + stack_bytes);
     }
 
     /// Makes every thread stop before it executes the instruction that starts at `address`.
