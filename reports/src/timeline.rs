@@ -178,4 +178,6 @@ pub enum Topic {
     Step,
     /// A request or a response after the end of the history.
     Call,
+    /// The stack that a member printed as it exited. Its text has several lines.
+    Stack,
 }

@@ -181,7 +181,7 @@ function drawMember(member, at) {
     pen.strokeStyle = colour; pen.strokeRect(left + 0.5, row.y + 0.5, right - left - 1, row.h - 1);
     const words = down.words, width = pen.measureText(words).width;
     const from = Math.max(left, GUTTER);
-    if (right - from > width + 16) {
+    if (words && right - from > width + 16) {
       pen.fillStyle = ink.card;
       box(from + 5, middle - 8, width + 8, 16); pen.fill();
       label(words, from + 3, right, middle, ink.ink);
@@ -191,7 +191,7 @@ function drawMember(member, at) {
     const x = toX(stop.at);
     pen.fillStyle = ink.bad;
     pen.fillRect(x - 1.5, row.y - 2, 3, row.h + 4);
-    looseLabel("stopped", x + 5, middle, ink.bad);
+    looseLabel(stop.words, x + 5, middle, ink.bad);
   }
 }
 

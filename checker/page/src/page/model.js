@@ -68,7 +68,8 @@ const evidence = [...new Set(RUN.findings[0]?.records ?? [])].map((id) => byId.g
 const faults = RUN.faults.map((fault) => ({ ...fault, instant: fault.end === fault.start, end: fault.end ?? RUN.end,
   words: fault.name.replaceAll("_", " ") + (fault.family || run.is_jepsen ? "" : " (unknown fault type)") }))
   .sort((a, b) => a.start - b.start);
-const annotations = run.annotations.map(({ from_ns: start, to_ns: end, ...note }) => ({ ...note, start, end: Math.max(start, Math.min(end, RUN.end)) }))
+const stacks = run.annotations.filter((note) => note.topic === "stack");
+const annotations = run.annotations.filter((note) => !stacks.includes(note)).map(({ from_ns: start, to_ns: end, ...note }) => ({ ...note, start, end: Math.max(start, Math.min(end, RUN.end)) }))
   .sort((a, b) => a.start - b.start);
 const ofTopic = (topic) => annotations.filter((note) => note.topic === topic);
 // Machines that join later have higher numbers than the plan's members.
@@ -80,7 +81,11 @@ for (const fault of faults) {
   if (fault.meanwhile === "running") continue;
   for (const number of named(fault.target)) members[number - 1]?.down.push(fault);
 }
-for (const { member, at_ns: at, reason } of run.stops) members[member - 1]?.stops.push({ at, reason });
+for (const { member, at_ns: at, back_ns: back, reason, explained } of run.stops) {
+  const words = explained ? "exited" : "crashed", next = run.stops.find((other) => other.member === member && other.at_ns > at);
+  members[member - 1]?.stops.push({ at, reason, words });
+  members[member - 1]?.down.push({ start: at, end: Math.min(back ?? RUN.end, next?.at_ns ?? RUN.end), words: "", meanwhile: "down" });
+}
 for (const note of ofTopic("stopped")) members[note.member - 1]?.down.push({ ...note, words: note.text, meanwhile: "down" });
 for (const member of members) member.exempt = ofTopic("exempt").filter((note) => (note.member ?? member.number) === member.number);
 const epochs = ofTopic("epoch"), epochAt = (at) => epochs.findLast((note) => note.start <= at);

@@ -80,6 +80,8 @@ function findingCard(finding, mark) {
   }
   const card = make("div", { className: "finding " + finding.verdict }, head,
     make("p", { className: "reason", textContent: finding.reason }));
+  const stack = stacks.find((note) => note.from_ns === finding.at_ns);
+  if (stack) card.append(make("pre", { className: "stack", tabIndex: 0, textContent: stack.text }));
   if (finding.at_ns !== null) {
     head.firstChild.addEventListener("click", () => visit(finding.at_ns));
   }
@@ -196,7 +198,7 @@ function describeMember({ member, time }) {
   const now = member.was.findLast((now) => now.at <= time && time <= now.end);
   const down = member.down.find((fault) => fault.start <= time && time <= fault.end);
   const stop = member.stops.find((stop) => Math.abs(stop.at - time) < 6 / scale());
-  const words = down ? `${down.words} from ${clock(down.start)} to ${clock(down.end)}`
+  const words = down ? `${down.words || "down"} from ${clock(down.start)} to ${clock(down.end)}`
     : now ? `${now.role}${now.role === "follower" && now.leader ? ` of m${now.leader}` : ""} in term ${now.term} since ${clock(now.at)}`
       + (now.overruled < time ? ", unaware of a newer leader" : "") : "";
   // For a member that is down, show its last boot count.
