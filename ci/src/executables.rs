@@ -12,14 +12,22 @@ use crate::releases::RELEASES;
 use crate::tools::{self, succeeds};
 use crate::upgrade;
 
-/// The scenario of each known bug, and how the reason of its failure on etcd 3.5.1 begins.
-const BUGS: [(&str, &str); 8] = [
+/// The scenario of each known bug, and a part of the reason of its failure on etcd 3.5.1.
+const BUGS: [(&str, &str); 16] = [
+    ("etcd/add-while-down", "member.admin_result"),
+    ("etcd/cancelled-txn", "unexpected error during txn"),
+    ("etcd/defrag-snapshot", "failed to recover v3 backend"),
+    ("etcd/negative-watch", "watch.resumable"),
+    ("etcd/rewound-watch", "watch.unique"),
+    ("etcd/stored-snapshot", "tx closed"),
+    ("etcd/unmapped-events", "fatal error: fault"),
+    ("etcd/auth-from-snapshot", "auth.allowed"),
     ("etcd/applied-twice", "linearizability: phantom write"),
     ("etcd/early-progress", "watch.bookmarkable"),
     ("etcd/falling-revision", "linearizability"),
     ("etcd/future-watch", "watch.bookmarkable"),
     ("etcd/lost-delete", "watch.resumable"),
-    ("etcd/lost-write", "linearizability: lost write"),
+    ("etcd/lost-write", "raft.commit_durable"),
     ("etcd/skipped-entry", "linearizability"),
     ("etcd/stale-read", "linearizability: stale read"),
 ];
@@ -45,9 +53,12 @@ pub(crate) fn check(root: &Path) -> bool {
         if !is_found {
             eprintln!("ci: executables FAILED: {scenario} does not show `{reason}` in etcd 3.5.1");
         }
-        is_found & succeeds(sweep(root, scenario, &fixed, SEEDS).args(["--same", "20%"]))
+        let mut control = sweep(root, scenario, &fixed, SEEDS);
+        // With authentication, 3.5.30 shows `unbounded-watch`.
+        control.args(scenario.contains("auth").then_some("--known=etcd"));
+        is_found & succeeds(control.args(["--same", "20%"]))
     });
-    let documented = ["etcd/maintenance", "etcd/paused-renewal"]
+    let documented = ["etcd/maintenance", "etcd/paused-renewal", "faults/kubernetes"]
         .map(|scenario| succeeds(&mut sweep(root, scenario, &fixed, "1..4")));
     bugs.iter().chain(&documented).all(|it| *it)
         & readme_example(root, &old)
@@ -105,7 +116,7 @@ fn production_server(root: &Path, commit: &str) -> bool {
         "--auth-token=jwt,priv-key=/etc/server/jwt.key,sign-method=HS256",
     ];
     let upgrades = |from: &Path, to: &Path| {
-        let mut sweep = sweep(root, "etcd/rolling-upgrade", from, "1..4");
+        let mut sweep = sweep(root, "ci/src/proxied-upgrade.toml", from, "1..4");
         sweep.arg("--swap-server").arg(to).arg("--server-file").arg(&key);
         succeeds(
             sweep.args(flags.map(|flag| format!("--server-flag={flag}"))).args(["--same", "34%"]),

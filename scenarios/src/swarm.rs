@@ -22,6 +22,7 @@ pub use setup::Setup;
 pub use triggers::CRASH_PROBES;
 
 use mettle_kinds::Declaration;
+use mettle_kinds::kubernetes::KUBERNETES;
 
 use fault_rules::{deposes_leader, repeated, rule, with_restart, with_second_kill};
 
@@ -87,7 +88,8 @@ impl Swarm {
         let is_default = self.only.is_empty()
             && !fault::Maintenance::has_word(word)
             && !Declaration::named(word).is_some_and(|it| it.requires.is_executable());
-        (is_default || has(&self.only)) && !has(&self.without)
+        // It is a workload, which `kubernetes_permille` draws.
+        (is_default || has(&self.only)) && !has(&self.without) && word != KUBERNETES.name
     }
 
     /// Returns whether the fault is allowed, and is possible in a cluster of `members` members.

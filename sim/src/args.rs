@@ -205,6 +205,26 @@ pub(crate) struct ReplayArgs {
     pub(crate) executables: Programs,
 }
 
+/// Arguments of `export`
+#[derive(Args, Debug)]
+pub(crate) struct ExportArgs {
+    /// Report directory written by `run`, `sweep` or `shrink`
+    pub(crate) report_dir: PathBuf,
+    /// A new or empty directory, which gets one data directory per member
+    pub(crate) directory: PathBuf,
+    /// Take the files at this simulated time, such as 12.345s [default: the end of the run]
+    #[arg(long, value_name = "TIME", value_parser = moment)]
+    pub(crate) at: Option<u64>,
+    /// Take the files just before the first violation
+    #[arg(long, conflicts_with = "at")]
+    pub(crate) before_violation: bool,
+    /// Continue even if this build does not reproduce the recorded run
+    #[arg(long)]
+    pub(crate) force: bool,
+    #[command(flatten)]
+    pub(crate) executables: Programs,
+}
+
 /// Arguments of `shrink`
 #[derive(Args, Debug)]
 pub(crate) struct ShrinkArgs {

@@ -12,8 +12,9 @@ use mettle_reports::program;
 use mettle_scenarios::invocation;
 
 use crate::args::{
-    CrashesArgs, FaultsArgs, KnownArgs, ListArgs, MergeArgs, NewArgs, PlanArgs, PlantedArgs,
-    RealArgs, ReplayArgs, RunArgs, SameArgs, SaveArgs, SearchArgs, ShrinkArgs, SweepArgs, WhyArgs,
+    CrashesArgs, ExportArgs, FaultsArgs, KnownArgs, ListArgs, MergeArgs, NewArgs, PlanArgs,
+    PlantedArgs, RealArgs, ReplayArgs, RunArgs, SameArgs, SaveArgs, SearchArgs, ShrinkArgs,
+    SweepArgs, WhyArgs,
 };
 use crate::console::{Console, warn};
 use crate::custom::Custom;
@@ -61,6 +62,8 @@ enum Command {
     Shrink(ShrinkArgs),
     /// Find when a report's failure became inevitable, and which faults caused it
     Why(WhyArgs),
+    /// Write the members' data directories as a report's run left them, for the server's own tools
+    Export(ExportArgs),
     /// Save a report's plan for version control, with only the settings that differ from the defaults
     Save(SaveArgs),
     /// Print a draft of the entry that makes a report's failure a known one, for --known
@@ -95,6 +98,7 @@ impl Command {
             Command::Crashes(CrashesArgs { executables, .. })
             | Command::Same(SameArgs { executables, .. })
             | Command::Replay(ReplayArgs { executables, .. })
+            | Command::Export(ExportArgs { executables, .. })
             | Command::Shrink(ShrinkArgs { executables, .. })
             | Command::Why(WhyArgs { executables, .. })
             | Command::Plan(PlanArgs { executables, .. }) => Program::testing(executables),
@@ -190,6 +194,7 @@ fn dispatch(command: Command, program: Program) -> Result<u8, HarnessError> {
         Command::Merge(args) => command::merge(&args),
         Command::Same(args) => command::same(&args, program),
         Command::Replay(args) => command::replay(&args, program),
+        Command::Export(args) => command::export(&args, program),
         Command::Shrink(args) => command::shrink(&args, program),
         Command::Why(args) => command::why(&args, program),
         Command::Save(args) => command::save(&args, Console::new(false)),

@@ -42,6 +42,7 @@ pub(super) static FAMILY: Family = Family {
         &OVERLOAD,
         &Kind::of(&released::WRITE_BURST),
         &Kind::of(&window::HOLD_WINDOW),
+        &Kind::of(&mettle_kinds::kubernetes::KUBERNETES),
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Client),
 };

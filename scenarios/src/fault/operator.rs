@@ -190,7 +190,8 @@ static MOVE_MEMBER: Kind = Kind {
 static DOWNGRADE: Kind = Kind {
     word: "downgrade",
     about: "Enables a downgrade, at most once per run, and restarts the members one by one with the older WAL format. \
-            When the fault ends, they are upgraded one by one and the downgrade is cancelled.",
+            When the fault ends, they are upgraded one by one and the downgrade is cancelled. With `--server`, \
+            the older release is `--swap-server`.",
     effect: "a member started with the older format",
     lasts: Lasts::Range(Draw::between(SECOND, 5 * SECOND)),
     needs: &[Need::OneHistory, Need::NoArbiter, Need::FirstDowngrade],

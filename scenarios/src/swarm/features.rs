@@ -1,11 +1,14 @@
 //! The features that a swarm adds to a share of its runs, and the faults of client processes.
 
+use mettle_kinds::kubernetes::KUBERNETES;
+
 use super::fault_rules::{repeated, rule};
 use super::{LONGEST_REPEATED, Swarm, draw};
 use crate::error::LoadError;
 use crate::fault::{self, FaultRule, Group, Target};
 use crate::reader::{Keys, Section};
 use crate::settings::{Random as _, Sources};
+use crate::time::Draw;
 
 /// A feature that each seed draws independently of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,10 +24,12 @@ pub enum Feature {
     HeldStates,
     /// A recovery drill.
     Drill,
+    /// The traffic of Kubernetes.
+    Kubernetes,
 }
 
 /// The key and the description of each feature, in the order of [`Feature`].
-const KEYS: [(&str, &str); 5] = [
+const KEYS: [(&str, &str); 6] = [
     (
         "access_permille",
         "Chance in 1000 that a run has `access`, unless `[traffic]` sets that key.",
@@ -48,6 +53,10 @@ const KEYS: [(&str, &str); 5] = [
     (
         "drill_permille",
         "Chance in 1000 that a `recovery_drill` follows a run, whatever `only` lists.",
+    ),
+    (
+        "kubernetes_permille",
+        "Chance in 1000 that a run has the traffic of `kubernetes` from its start, whatever `only` lists.",
     ),
 ];
 
@@ -92,6 +101,17 @@ impl Swarm {
             }
         }
         Ok(())
+    }
+
+    /// Draws the action that `kubernetes_permille` adds to this seed.
+    pub fn kubernetes(&self, duration_ns: u64, sources: &impl Sources) -> Option<FaultRule> {
+        let is_drawn = self.adds(Feature::Kubernetes, sources)
+            && !self.without.iter().any(|it| it == KUBERNETES.name);
+        let (_, kind) = fault::named(KUBERNETES.name).filter(|_| is_drawn)?;
+        let rule =
+            rule(kind, 1, duration_ns, &[], |what, most| draw(sources, kind, what, 0, most))?;
+        let target = Target::Group(Group::Any);
+        Some(FaultRule { target, at: Draw::exactly(0), after: None, ..rule })
     }
 
     /// Draws the faults of `process`, which is [`Group::PROXY`] or [`Group::CACHE`].

@@ -1,5 +1,5 @@
-//! Draws pairs of faults that make a member's return hard: logs that have diverged far, and a disk that fails during
-//! startup. Independent faults seldom meet in these ways.
+//! Draws pairs of faults that make a member's return hard: logs that have diverged far, a log that no peer still has in
+//! memory, and a disk that fails during startup. Independent faults seldom meet in these ways.
 
 use super::fault_rules::rule;
 use super::{Feature, Swarm, draw};
@@ -14,6 +14,7 @@ const ONE_IN: u64 = 5;
 /// Even in a short run, the majority stops keeping entries for the other side within this time.
 const LONG_PARTITION: Draw = Draw::between(10 * SECOND, 13 * SECOND);
 const DISK_ERRORS: [&str; 5] = ["write_error", "sync_error", "read_error", "disk_full", "no_space"];
+const ABSENCE: &str = "long-absence";
 /// The number of disturbed starts in a run that has any.
 const STARTS: u64 = 4;
 
@@ -65,6 +66,24 @@ impl Swarm {
                 then,
                 ..it
             }));
+        }
+        let (is_cut_off, leader_restarts) = (self.draws("isolate"), self.draws("kill"));
+        let forgets = sources.source("swarm recoveries", 1).between(1, ONE_IN) == 1;
+        if forgets && is_wanted && is_cut_off && leader_restarts && members > 2 {
+            // A restarted member keeps only the entries after its snapshot, whatever it is told to retain.
+            let restart = |ordinal, delay| {
+                let (kill, lasts) =
+                    (drawn("kill", ordinal, Group::Leader)?, Draw::exactly(SECOND / 5));
+                let after = Some(Trigger::Fault(ABSENCE.to_owned()));
+                Some(FaultRule { at, delay: Draw::exactly(delay), after, lasts, ..kill })
+            };
+            rules.extend(drawn("isolate", 0, Group::Follower).map(|it| FaultRule {
+                name: Some(ABSENCE.to_owned()),
+                at: Draw::between(duration_ns / 20, duration_ns / 4),
+                lasts: Draw::exactly(8 * SECOND),
+                ..it
+            }));
+            rules.extend([restart(0, 3 * SECOND), restart(1, 6 * SECOND)].into_iter().flatten());
         }
         rules
     }

@@ -13,6 +13,7 @@
 #![doc(hidden)]
 
 pub mod action;
+mod admin_model;
 pub mod client;
 pub mod compat;
 pub mod context;
@@ -26,6 +27,7 @@ pub mod phase;
 pub mod run;
 pub mod sabotage;
 mod show;
+pub mod stored_log;
 pub mod target;
 mod transcript;
 pub mod verdict;

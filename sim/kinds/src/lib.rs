@@ -12,6 +12,7 @@ pub mod check;
 mod declaration;
 mod group;
 mod impact;
+pub mod kubernetes;
 mod need;
 mod parameter;
 mod registry;

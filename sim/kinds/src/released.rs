@@ -12,8 +12,8 @@ const ONLY_EXECUTABLES: Option<&str> = Some("it needs an executable in the simul
 pub static FREEZE_THREAD: Declaration = Declaration {
     name: "freeze_thread",
     family: Family::Process,
-    about: "With `--server`: freezes one thread while the others go on. After `probe:fn:NAME`, that is the thread \
-            at the breakpoint, and otherwise a random busy one.",
+    about: "With `--server`: freezes one thread while the others go on. After `probe:fn:NAME`, that is the thread or \
+            the goroutine at the breakpoint, and otherwise a random busy thread.",
     effect: "a thread was frozen",
     is_abrupt: true,
     duration_ns: Some(SECOND / 10..=3 * SECOND / 2),
@@ -83,7 +83,8 @@ pub static REQUEST_BURST: Declaration = Declaration {
 pub static SWAP_SERVER: Declaration = Declaration {
     name: "swap_server",
     about: "With `--swap-server`: like `rolling_restart`, but each member starts that executable, or its first one \
-            again if it was swapped before.",
+            again if it was swapped before. A return to an earlier minor release of etcd begins with its downgrade \
+            procedure.",
     effect: "a restarted member served requests again",
     default_target: Group::All,
     duration_ns: Some(3 * SECOND..=10 * SECOND),
@@ -183,7 +184,7 @@ const BESIDE_NEIGHBOUR: Declaration = Declaration {
 /// The fault id of the epilogue's tests and of the faults that they inject, whether or not the plan has an [`EPILOGUE`].
 pub const EPILOGUE_ID: u32 = u32::MAX - 2;
 
-pub(crate) static ALL: [&Declaration; 11] = [
+pub(crate) static ALL: [&Declaration; 12] = [
     &FREEZE_THREAD,
     &SUSPEND_UNEVENLY,
     &WRITE_BURST,
@@ -195,4 +196,5 @@ pub(crate) static ALL: [&Declaration; 11] = [
     &NEIGHBOUR_ADDS,
     &NEIGHBOUR_FLAGS,
     &crate::window::HOLD_WINDOW,
+    &crate::kubernetes::KUBERNETES,
 ];

@@ -8,6 +8,7 @@
 //! | `crashes` | cuts the power at each disk operation of a scenario |
 //! | `same` | checks determinism by running each seed twice |
 //! | `replay` | repeats the run of a report |
+//! | `export` | writes the data directories of a report's run |
 //! | `recorded` | checks that this build reproduces a report |
 //! | `shrink` | finds the smallest run that fails the same way |
 //! | `why` | finds when a failure became inevitable, and which faults caused it |
@@ -27,6 +28,7 @@ mod ablate;
 mod bug_search;
 mod crashes;
 mod determinism;
+mod export;
 mod faults;
 mod known;
 mod list;
@@ -55,6 +57,7 @@ mod why;
 
 pub(crate) use ablate::ablate;
 pub(crate) use crashes::crashes;
+pub(crate) use export::export;
 pub(crate) use faults::faults;
 pub(crate) use known::{draft, with_known};
 pub(crate) use list::list;

@@ -2,6 +2,7 @@
 //!
 //! It can also list events, or stop at a given point and print the state of every member and client.
 
+use std::path::Path;
 use std::sync::OnceLock;
 
 use mettle_reports::verdict::Verdict;
@@ -33,7 +34,7 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
     let plan = read(&folder.join("plan.json"), NAMES)?;
     let recorded = recorded::verdict(folder)?;
     let repro = repro::replay(folder);
-    let stop = stop(args, &recorded)?;
+    let stop = stop(&args.stop, args.checker.as_deref(), folder, &recorded)?;
     let of = args.look.member.filter(|_| stop.is_some()).and_then(Host::member);
     let look = InspectOptions { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
     let mut job = RunJob::by(program, plan);
@@ -109,19 +110,24 @@ fn window(args: &LookArgs, stops: bool) -> Option<Window> {
 }
 
 /// Returns the point at which the replay must stop, if one was requested.
-fn stop(args: &ReplayArgs, recorded: &Verdict) -> Result<Option<Stop>, HarnessError> {
-    let StopArgs { at, event, before_violation } = args.stop;
+pub(super) fn stop(
+    args: &StopArgs,
+    check: Option<&str>,
+    report: &Path,
+    recorded: &Verdict,
+) -> Result<Option<Stop>, HarnessError> {
+    let StopArgs { at, event, before_violation } = *args;
     if !before_violation {
         return Ok(at.map(Stop::At).or_else(|| event.map(Stop::After)));
     }
-    let found = asked(recorded, args.checker.as_deref(), &args.report_dir)?;
+    let found = asked(recorded, check, report)?;
     let at_ns = found.at_ns.ok_or(HarnessError::NoViolation)?;
     warn(&format!(
         "before {}: {}",
         mettle_scenarios::checks::id(&found.checker),
         found.reason.lines().next().unwrap_or_default()
     ));
-    stop_point::before(&args.report_dir.join("trace.ndjson"), at_ns).map(Some)
+    stop_point::before(&report.join("trace.ndjson"), at_ns).map(Some)
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Tests `--server` with the etcd on `PATH`. `cargo ci all executables` tests particular releases.
+//! Tests `--server` with the etcd on `PATH`. `cargo ci all executables` tests particular releases, and the tests
+//! of 3.6 and 3.7 take their paths from the environment.
 
 use mettle_testing::needs::ETCD;
 use mettle_testing::{Failed, Need, Test};
@@ -26,11 +27,28 @@ pub(super) static SESSION: Session = Session {
                 Stdout("server     executable 3."),
                 Stdout("crash at 1 of 1"),
                 Stdout("not checked Raft"),
+                File("report/verdict.json", "observe.committed_on_a_durable_quorum"),
                 File("report/server.json", "\"hashes\""),
                 File("report/log.txt", "defragmenting"),
             ],
         },
         Line { words: "replay report", code: 0, expected: &[Stdout("same hash and same verdict")] },
+        Line { words: "export report disks", code: 0, expected: &[Stdout("disks/m1")] },
+        Line { words: "export report disks", code: 4, expected: &[Stderr("not empty")] },
+        Line {
+            words: "run etcd/recreated-key --server etcd --server-env ETCD_MISSPELT=1 --seed 1 --report-dir crash",
+            code: 1,
+            expected: &[
+                File("crash/verdict.json", "ETCD_MISSPELT, because etcd 3."),
+                File("crash/index.html", "\"topic\":\"stack\""),
+            ],
+        },
+        Line { words: "run etcd/frozen-goroutine --server etcd --seed 1", code: 0, expected: &[] },
+        Line {
+            words: "run etcd/applied-twice --server etcd --server-env GOGC",
+            code: 4,
+            expected: &[Stderr("expected NAME=VALUE")],
+        },
         Line { words: "run report/plan.json", code: 4, expected: &[Stderr("pass `--server ")] },
         Line {
             words: "sweep report/plan.json --seeds 1..2",
@@ -60,13 +78,46 @@ pub(super) static SESSION: Session = Session {
     ],
 };
 
-pub(super) fn tests() -> [Test; 3] {
+const ETCD_3_6: &str = "METTLE_ETCD_3_6";
+const ETCD_3_7: &str = "METTLE_ETCD_3_7";
+
+const NEWER_RELEASES: Need = Need {
+    what: "the paths of etcd 3.6.14 and 3.7.1 in METTLE_ETCD_3_6 and METTLE_ETCD_3_7",
+    is_met: || [ETCD_3_6, ETCD_3_7].iter().all(|it| std::env::var_os(it).is_some()),
+    is_installed_by_ci: false,
+};
+
+/// The arguments of `run`, with `@6` and `@7` for those releases, its exit code, and a part of its output.
+const ON_NEWER_RELEASES: [(&str, i32, &str); 6] = [
+    ("etcd/sorted-stream --server @7", 1, "RangeStream"),
+    ("etcd/sorted-stream --server @6", 0, "PASS"),
+    ("etcd/two-snapshots --server @7", 1, "snapshot backend"),
+    ("etcd/frozen-goroutine --server @7", 0, "PASS"),
+    ("etcd/rolling-upgrade --server @6 --swap-server @7", 0, "swap server 2 of 2 (2 with effect)"),
+    ("etcd/downgrade --server @7 --swap-server @6", 0, "downgrade 1 of 1 (1 with effect)"),
+];
+
+pub(super) fn tests() -> [Test; 4] {
+    let on_path = |test: Test| test.needs(&[ETCD, PTRACE]);
     [
-        Test::new(format!("executables::{}", SESSION.name), || SESSION.run()),
-        Test::new("executables::a replay refuses a changed file", changed_file_is_refused),
-        Test::new("executables::an unsynced WAL has data to lose", unsynced_wal_is_lost),
+        on_path(Test::new(format!("executables::{}", SESSION.name), || SESSION.run())),
+        on_path(Test::new("executables::a replay refuses a changed file", changed_file_is_refused)),
+        on_path(Test::new("executables::an unsynced WAL has data to lose", unsynced_wal_is_lost)),
+        Test::new("executables::etcd 3.6 and 3.7", newer_releases).needs(&[NEWER_RELEASES, PTRACE]),
     ]
-    .map(|test| test.needs(&[ETCD, PTRACE]))
+}
+
+fn newer_releases() -> Result<(), Failed> {
+    let workspace = Workspace::new("newer releases")?;
+    let (six, seven) = (std::env::var(ETCD_3_6)?, std::env::var(ETCD_3_7)?);
+    for (words, code, part) in ON_NEWER_RELEASES {
+        let words = format!("run {} --seed 1", words.replace("@6", &six).replace("@7", &seven));
+        let output = workspace.run(&words, code)?.out;
+        if !output.split_whitespace().collect::<Vec<_>>().join(" ").contains(part) {
+            return Err(output.into());
+        }
+    }
+    workspace.remove()
 }
 
 fn changed_file_is_refused() -> Result<(), Failed> {

@@ -4,7 +4,9 @@ use mettle_faults::Scheduler;
 use mettle_observe::wait::RunEvent;
 use mettle_plans::inject::start::Events;
 use mettle_plans::target::ResolvedTarget;
-use mettle_scenarios::fault::{Fault, Group, Target, Trigger};
+use mettle_scenarios::fault::Trigger;
+#[cfg(madsim)]
+use mettle_scenarios::fault::{Fault, Group, Target};
 use mettle_scenarios::probes;
 use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
@@ -19,6 +21,7 @@ impl Scheduler for RunContext {
 
     async fn await_start(&self, planned: PlannedAction) -> Option<PlannedAction> {
         if let Some(at_ns) = planned.due(self).await {
+            #[cfg(madsim)]
             let at_ns = await_restart(self, &planned).await.unwrap_or(at_ns);
             return Some(PlannedAction { at_ns, ..planned });
         }
@@ -52,6 +55,7 @@ impl Scheduler for RunContext {
 
 /// If a fault targets members that earlier faults hit, and all are down, waits for as long as the fault may until one
 /// restarts. Returns the time if it waited.
+#[cfg(madsim)]
 async fn await_restart(run: &RunContext, planned: &PlannedAction) -> Option<u64> {
     let (until_ns, struck) = (planned.start.as_ref()?.until_ns, planned.involved(run));
     let waits = planned.target == Target::Group(Group::Struck)

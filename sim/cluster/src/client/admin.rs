@@ -1,4 +1,4 @@
-//! Maintenance, Cluster and Health RPCs. They are not recorded in the history.
+//! Maintenance, Cluster and Health RPCs. They are not in the history, but the model of membership and alarms sees them.
 
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
@@ -12,6 +12,7 @@ use mettle_world::member::Member;
 use tonic::{Status, Streaming};
 
 use super::{Client, timed};
+use crate::admin_model::{AdminHistory, Reply, Request};
 #[cfg(madsim)]
 use crate::target::executable::with_tls;
 
@@ -22,6 +23,23 @@ impl Client {
         for url in urls.filter(|_| self.server.has_peer_tls) {
             *url = url.replace("https://", "http://");
         }
+    }
+
+    /// Awaits a call that the model of membership and alarms follows.
+    async fn modelled<T>(
+        &self,
+        (at, request): (Member, Option<Request>),
+        call: impl Future<Output = Result<T, Status>>,
+        reply: impl FnOnce(&mut T) -> Reply,
+    ) -> Result<T, Status> {
+        let begin = |(model, request)| AdminHistory::begin(model, at, self.now_ns(), request);
+        let pending = self.model.as_ref().zip(request).and_then(begin);
+        let mut result = call.await;
+        let replied = result.as_mut().map(reply).map_err(|status| &*status);
+        if let Some(pending) = pending {
+            pending.end(self.now_ns(), replied);
+        }
+        result
     }
 
     /// Calls `HashKV` on `member` for `revision`.
@@ -69,10 +87,12 @@ impl Client {
         linearizable: bool,
         deadline_ns: u64,
     ) -> Result<pb::MemberListResponse, Status> {
-        let mut list =
-            self.rpc(member, pb::MemberListRequest { linearizable }, deadline_ns).await?;
-        self.without_tls(&mut list.members);
-        Ok(list)
+        let call = self.rpc(member, pb::MemberListRequest { linearizable }, deadline_ns);
+        self.modelled((member, linearizable.then_some(Request::List)), call, |list| {
+            self.without_tls(&mut list.members);
+            Reply { members: list.members.clone(), ..Reply::default() }
+        })
+        .await
     }
 
     /// Looks up the id of `member` in the member list served by `at`.
@@ -105,7 +125,8 @@ impl Client {
     /// Removes the member with this id.
     #[cfg(madsim)]
     pub async fn member_remove(&self, at: Member, id: u64, deadline_ns: u64) -> Result<(), Status> {
-        self.rpc(at, pb::MemberRemoveRequest { id }, deadline_ns).await.map(drop)
+        let call = self.rpc(at, pb::MemberRemoveRequest { id }, deadline_ns);
+        self.modelled((at, Some(Request::Remove(id))), call, |_| Reply::default()).await.map(drop)
     }
 
     /// Adds a voter or learner with the peer URL `url`.
@@ -121,9 +142,13 @@ impl Client {
             peer_urls: vec![with_tls(url, self.server.has_peer_tls)],
             is_learner,
         };
-        let mut added = self.rpc(at, added, deadline_ns).await?;
-        self.without_tls(added.members.iter_mut().chain(&mut added.member));
-        Ok(added)
+        let request = Request::Add { url: url.to_owned(), is_learner };
+        self.modelled((at, Some(request)), self.rpc(at, added, deadline_ns), |it| {
+            self.without_tls(it.members.iter_mut().chain(&mut it.member));
+            let added = it.member.as_ref().map_or(0, |member| member.id);
+            Reply { added, members: it.members.clone(), ..Reply::default() }
+        })
+        .await
     }
 
     /// Updates the peer URL of member `id` and returns the member list from the response.
@@ -139,7 +164,9 @@ impl Client {
             id,
             peer_urls: vec![with_tls(url, self.server.has_peer_tls)],
         };
-        let mut list = self.rpc(at, updated, deadline_ns).await?;
+        let (request, call) =
+            (Request::Update(id, url.to_owned()), self.rpc(at, updated, deadline_ns));
+        let mut list = self.modelled((at, Some(request)), call, |_| Reply::default()).await?;
         self.without_tls(&mut list.members);
         Ok(list.members)
     }
@@ -152,7 +179,11 @@ impl Client {
         id: u64,
         deadline_ns: u64,
     ) -> Result<Vec<pb::Member>, Status> {
-        Ok(self.rpc(at, pb::MemberPromoteRequest { id }, deadline_ns).await?.members)
+        let call = self.rpc(at, pb::MemberPromoteRequest { id }, deadline_ns);
+        Ok(self
+            .modelled((at, Some(Request::Promote(id))), call, |_| Reply::default())
+            .await?
+            .members)
     }
 
     /// Asks `leader` to transfer leadership to member `target_id`.
@@ -189,7 +220,15 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<pb::AlarmResponse, Status> {
         let request = pb::AlarmRequest { action: action.into(), member_id, alarm: kind.into() };
-        self.rpc(at, request, deadline_ns).await
+        let alarm = pb::AlarmMember { member_id, alarm: kind.into() };
+        let modelled = match action {
+            AlarmAction::Get => Request::ListAlarms,
+            AlarmAction::Activate => Request::Raise(alarm),
+            AlarmAction::Deactivate => Request::Disarm(alarm),
+        };
+        let reply =
+            |it: &mut pb::AlarmResponse| Reply { alarms: it.alarms.clone(), ..Reply::default() };
+        self.modelled((at, Some(modelled)), self.rpc(at, request, deadline_ns), reply).await
     }
 
     /// Sends a transaction with a put in a branch that never runs: it is subject to the quota but changes nothing.

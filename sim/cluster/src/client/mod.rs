@@ -39,7 +39,7 @@ mod slow_reader;
 pub(crate) mod snapshot;
 #[cfg(test)]
 mod tests;
-mod to_wire;
+pub(crate) mod to_wire;
 mod transport;
 #[cfg(madsim)]
 mod unrecorded;
@@ -88,6 +88,7 @@ pub(crate) use json_dialect::Dialect;
 use recorder::Recorder;
 pub(crate) use rpc::{Observe, Rpc};
 pub(crate) use transport::{Converted, Transport};
+pub(crate) use watch::Tap;
 pub use watch::{Act, TimedAct, WatchSession};
 pub use watch_progress::{WatchOver, WatcherProgress};
 
@@ -143,6 +144,7 @@ pub struct Client {
     transcribed: BTreeMap<Member, Connection>,
     /// Why the server last cancelled a watcher of this client.
     pub(crate) cancel_reason: String,
+    pub(crate) tap: Option<Arc<Tap>>,
 }
 
 impl Client {
@@ -168,6 +170,7 @@ impl Client {
             credentials: Credentials::Root,
             transcribed: BTreeMap::new(),
             cancel_reason: String::new(),
+            tap: None,
         }
     }
 
@@ -230,6 +233,7 @@ impl Client {
             credentials: self.credentials.clone(),
             transcribed: self.transcribed.clone(),
             cancel_reason: String::new(),
+            tap: None,
             ..*self
         }
     }

@@ -42,7 +42,7 @@ pub(crate) fn range(request: &RangeRequest) -> pb::RangeRequest {
     }
 }
 
-pub(super) fn put(request: &PutRequest) -> pb::PutRequest {
+pub(crate) fn put(request: &PutRequest) -> pb::PutRequest {
     pb::PutRequest {
         key: bytes(&request.key),
         value: bytes(&request.value),
@@ -53,7 +53,7 @@ pub(super) fn put(request: &PutRequest) -> pb::PutRequest {
     }
 }
 
-pub(super) fn delete_range(request: &DeleteRangeRequest) -> pb::DeleteRangeRequest {
+pub(crate) fn delete_range(request: &DeleteRangeRequest) -> pb::DeleteRangeRequest {
     pb::DeleteRangeRequest {
         key: bytes(&request.key),
         range_end: bytes(&request.range_end),
@@ -61,7 +61,7 @@ pub(super) fn delete_range(request: &DeleteRangeRequest) -> pb::DeleteRangeReque
     }
 }
 
-pub(super) fn txn(request: &TxnRequest) -> pb::TxnRequest {
+pub(crate) fn txn(request: &TxnRequest) -> pb::TxnRequest {
     pb::TxnRequest {
         compare: request.compare.iter().map(compare).collect(),
         success: request.success.iter().map(operation).collect(),
@@ -120,7 +120,7 @@ fn compare(compare: &Compare) -> pb::Compare {
     }
 }
 
-pub(super) fn compact(request: &CompactRequest) -> pb::CompactionRequest {
+pub(crate) fn compact(request: &CompactRequest) -> pb::CompactionRequest {
     pb::CompactionRequest { revision: request.revision, physical: request.physical }
 }
 

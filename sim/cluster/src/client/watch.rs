@@ -2,13 +2,16 @@
 
 use std::time::Duration;
 
+use futures_util::future::OptionFuture;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::watch_client::WatchClient;
-use mettle_checker::history::{Request, StreamRef, WatchCancelRequest, WatchCreateRequest};
+use mettle_checker::history::{
+    Request, StreamRef, WatchCancelRequest, WatchCreateRequest, WatchResponse,
+};
 use mettle_observe::model::Impairment;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
@@ -42,6 +45,13 @@ impl WatchSession {
         let (member, requests, acts, deadline_ns) = (at, vec![watch], Vec::new(), open_ns);
         Self { member, requests, acts, until_ns, cancel: false, needs_leader: false, deadline_ns }
     }
+}
+
+/// Lets a client follow its watch streams, and ask for progress at times that it cannot plan.
+pub(crate) struct Tap {
+    pub(crate) on_response: Box<dyn Fn(&WatchResponse) + Send + Sync>,
+    /// Each notification sends a progress request.
+    pub(crate) progress: Notify,
 }
 
 /// An action on a watch stream, scheduled for a given time.
@@ -110,6 +120,7 @@ impl Client {
                     return line.over(None);
                 }
                 Step::Over(error) => return line.over(Some(error)),
+                Step::Asked => line.act(Act::Progress, until_ns).await,
                 Step::Time if line.now_ns() >= until_ns => break,
                 Step::Time => {
                     if let Some(TimedAct { act, .. }) = acts.next() {
@@ -157,6 +168,8 @@ enum Step {
     LastOver,
     /// The stream ended.
     Over(Status),
+    /// The client's [`Tap`] asks for progress.
+    Asked,
     /// The wait timed out.
     Time,
 }
@@ -275,9 +288,12 @@ impl OpenStream<'_> {
     /// Waits for the next response, at most until `until_ns`.
     async fn step(&mut self, answers: &mut Streaming<pb::WatchResponse>, until_ns: u64) -> Step {
         let wait = Duration::from_nanos(until_ns.saturating_sub(self.now_ns()));
+        let tap = self.client.tap.clone();
+        let asked = OptionFuture::from(tap.as_ref().map(|it| it.progress.notified()));
         let answer = tokio::select! {
             biased;
             answer = answers.message() => answer,
+            Some(()) = asked => return Step::Asked,
             () = self.client.place.clock.sleep(wait) => return Step::Time,
         };
         let answer = match answer {
@@ -298,6 +314,9 @@ impl OpenStream<'_> {
             recorder.count(Count::WatchesCompacted);
         }
         self.watching.on_response(&answer);
+        if let Some(tap) = &tap {
+            (tap.on_response)(&answer);
+        }
         if self.client.server.orders_watch_cancels && self.watching.follows_a_cancel(&answer) {
             recorder.looked(checks::WATCH_CANCEL);
         }

@@ -27,6 +27,10 @@ impl Versions {
         access(&mut model.shared(Mutex::default).lock().expect("no holder panics"))
     }
 
+    pub(crate) fn lowest(&self) -> Option<Release> {
+        self.all.first().copied()
+    }
+
     pub(crate) fn report(model: &Model, member: Member, version: &str, at_ns: u64) {
         Versions::with(model, |it| {
             it.by_member.report(member.into(), version, at_ns);

@@ -71,6 +71,8 @@ struct MemberProcess {
     frozen_by: BTreeMap<FaultId, Option<u64>>,
     /// Boot number, which identifies one incarnation of the process.
     boot_number: u64,
+    /// When that process started (ns).
+    started_ns: u64,
     /// Times of the recent restarts by the supervisor (ns).
     restarts: Vec<u64>,
     /// Whether the member rejected its own disk.
@@ -136,6 +138,7 @@ impl MemberProcess {
             held_by: BTreeSet::new(),
             frozen_by: BTreeMap::new(),
             boot_number: 0,
+            started_ns: 0,
             restarts: Vec::new(),
             refused: false,
             disk_faults: BTreeMap::new(),
@@ -216,6 +219,7 @@ impl Cluster {
         member.frozen_by.clear();
         member.shutdown_pauses = ShutdownPauses::default();
         member.boot_number += 1;
+        member.started_ns = self.0.environment.now_ns();
         for (fault, (_, before)) in &mut member.disk_faults {
             *before = self.0.environment.disk.effect_on(number, *fault);
         }
@@ -230,6 +234,11 @@ impl Cluster {
         self.note(number, format_args!("starts (boot {})", member.boot_number));
         self.0.handle.restart(member.node);
         self.0.started.send_replace(());
+    }
+
+    /// Returns when a member's process started (ns), if it is alive.
+    pub(crate) fn up_since(&self, number: Member) -> Option<u64> {
+        self.0.environment.is_alive(number).then(|| self.member(number).started_ns)
     }
 
     /// Waits until any member starts.

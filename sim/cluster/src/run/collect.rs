@@ -1,5 +1,6 @@
 //! Collects the parts of an outcome that simulated members and real processes have in common.
 
+use crate::admin_model;
 use crate::client::recorder::Breach;
 use crate::context::RunContext;
 use crate::context::fault_counters;
@@ -12,14 +13,15 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
     (outcome.exemptions, outcome.strikes) = (ledger.exemptions(), ledger.strikes());
     outcome.consequences =
         fault_counters::of(&spec.actions, &|id| environment.net.effect(id), &environment.disk);
+    outcome.operations = recorder.operations();
+    outcome.records = recorder.take();
+    admin_model::check(run, &outcome.records);
     outcome.examined.extend(recorder.take_cases());
     for Breach { rule, reason, at_ns } in recorder.take_breaches() {
         outcome.violations.push(Violation { rule, reason, at_ns });
     }
-    outcome.operations = recorder.operations();
     outcome.traffic = recorder.traffic();
     outcome.calls = recorder.calls();
-    outcome.records = recorder.take();
     outcome.access = recorder.access(std::mem::take);
     with_sent(ledger.model(), |it| *it = recorder.wire_forms(std::mem::take));
 }

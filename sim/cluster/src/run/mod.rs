@@ -66,11 +66,13 @@ pub struct Options {
     pub is_reported: bool,
     /// Switches to alternative random streams partway through the run.
     pub fork: Option<Fork>,
+    /// The directory that gets the members' files when a simulated run ends or stops.
+    pub export: Option<std::path::PathBuf>,
 }
 
 impl Options {
     /// Returns the options of a run without a log or a report.
     pub fn new(subject: Subject, trace: Trace) -> Options {
-        Options { subject, trace, log: None, is_reported: false, fork: None }
+        Options { subject, trace, log: None, is_reported: false, fork: None, export: None }
     }
 }

@@ -17,7 +17,10 @@ pub(super) async fn poll(run: RunContext, member: Member) {
         {
             run.observer.polled(member, &status);
             run.report_version(member, &status.version);
-            Identity::with(run.model(), |it| it.versions.insert(status.version));
+            Identity::with(run.model(), |it| {
+                it.answered_ns.insert(member, run.now_ns());
+                it.versions.insert(status.version);
+            });
         }
         run.sleep_ns(run.election_ns() / POLLS_PER_ELECTION).await;
     }

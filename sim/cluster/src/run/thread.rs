@@ -30,6 +30,7 @@ use crate::members::Cluster;
 use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember};
 use crate::phase::{self, Stage};
 use crate::sabotage::leak;
+use crate::stored_log::{StoredLogs, divergence};
 use crate::target::{ToolRun, Tools};
 use crate::{action, workload};
 
@@ -54,6 +55,7 @@ pub fn simulate(spec: &RunSpec, options: Options) -> (Outcome, FaultLedger) {
     let log =
         server_log::install(options.log.as_deref(), options.is_reported, options.trace.window());
     let (collected, trace) = (Arc::<Collected>::default(), options.trace.clone());
+    let export = options.export.clone();
     let workload_recorder = WorkloadRecorder::new(options.is_reported && spec.tape().is_none());
     let (end, ended) = mpsc::channel();
     record_panics(options.subject.target.tools(), collected.clone(), end.clone());
@@ -72,19 +74,28 @@ pub fn simulate(spec: &RunSpec, options: Options) -> (Outcome, FaultLedger) {
         // Replacing the hook waits for a call in progress, which after a panic may never return.
         drop(std::panic::take_hook());
     }
+    let exported = collected.run.get().zip(export).map(|(run, to)| export_disks(run, &to));
     let mut outcome = if let (Some(run), true) = (collected.run.get(), trace.has_stopped()) {
         Outcome { still: Some(inspect::look_around(run)), ..Outcome::default() }
     } else {
         Outcome { tape: workload_recorder.take(), ..outcome(spec, &collected, &trace) }
     };
     outcome.timeline.log = log.take();
-    if let Some(reason) = collected.failure.get().cloned() {
+    let unexported = exported.and_then(Result::err).map(|error| error.to_string());
+    if let Some(reason) = collected.failure.get().cloned().or(unexported) {
         outcome.harness = Some(HarnessError::InChild { reason, trace: Vec::new() });
     }
     if !has_returned && outcome.panic.is_none() {
         outcome.harness = Some(HarnessError::PanicOutside);
     }
     (outcome, collected.run.get().map(|run| run.ledger.clone()).unwrap_or_default())
+}
+
+/// Writes each member's files, as it would read them, to a directory with its name.
+fn export_disks(run: &RunContext, directory: &std::path::Path) -> std::io::Result<()> {
+    let export =
+        |it: Member| run.environment.disk.snapshot(it).export(&directory.join(it.to_string()));
+    Member::all(run.spec.members).try_for_each(export)
 }
 
 fn run_thread(
@@ -144,6 +155,7 @@ fn start(spec: Arc<RunSpec>, options: Options, workload_recorder: WorkloadRecord
 
 async fn stages(run: RunContext, collected: &Collected) {
     rpc_listing::install(&run.recorder, &run.environment.trace);
+    StoredLogs::install(&run);
     drop(collected.run.set(run.clone()));
     let node = Handle::current().create_node().name("clients").build();
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
@@ -199,6 +211,7 @@ async fn converged(run: &RunContext, node: &NodeHandle) -> Convergence {
     if let Convergence::Converged { .. } = convergence {
         return phase::run(Stage::Converged, run, node).await.unwrap_or(convergence);
     }
+    node.spawn(divergence::locate(run.clone())).await.expect("a phase is not cancelled");
     convergence
 }
 
@@ -290,6 +303,7 @@ fn outcome(spec: &RunSpec, collected: &Collected, trace: &Trace) -> Outcome {
         (outcome.timeline.leaders, outcome.violations) = rules.take();
         action::collect(run, &mut outcome);
         run.ledger.filled(disks, spec.members, &outcome.timeline.leaders);
+        outcome.examined.extend(StoredLogs::of(run.model()).finish(run).counts());
         collect::recordings(run, &mut outcome);
         workload::collect(run, &mut outcome);
         outcome.consequences.extend(run.ledger.take_counters());

@@ -31,6 +31,7 @@ use mettle_spec::{PlannedAction, RunSpec};
 use mettle_world::{environment::Environment, member::Member};
 
 use crate::error::HarnessError;
+use crate::stored_log::NewDecoder;
 pub use capabilities::Capabilities;
 pub use mettle_faults::exits::reported_disk_error;
 pub use mettle_scenarios::swarm::CRASH_PROBES;
@@ -115,6 +116,12 @@ pub trait Target: Send + Sync + 'static {
 
     /// Returns a parser for the members' WALs. A server that has one must also report its Raft events.
     fn log_reader(&self) -> Option<LogReader> {
+        None
+    }
+
+    /// Returns a decoder for the WALs of members that report no events, so that the run can check their disks alone.
+    /// The target must then report each start and each sync to [`StoredLogs`](crate::stored_log::StoredLogs).
+    fn wal_decoder(&self) -> Option<NewDecoder> {
         None
     }
 

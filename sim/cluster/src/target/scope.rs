@@ -2,10 +2,33 @@
 
 use mettle_checker::{CHECKERS, access, epochs};
 use mettle_reports::checks::anomaly;
-use mettle_scenarios::checks::Anomaly;
+use mettle_scenarios::checks::{self, Anomaly};
 
 /// History checks that are stricter than etcd's documented guarantees.
 const BEYOND_ETCD: [&str; 2] = ["session", "watch.live"];
+
+/// The checks during a run that etcd must pass too.
+const EXECUTABLE: [&str; 19] = [
+    "alarm.corrupt",
+    "alarm.disarm_one",
+    "alarm.nospace",
+    "kubernetes.cache",
+    "kubernetes.progress",
+    "member.added",
+    "member.admin_result",
+    "member.change_listed",
+    "member.change_once",
+    "member.invalid_change",
+    "member.promoted",
+    "member.responses",
+    "member.started_quorum",
+    "raft.commit_durable",
+    "raft.committed_equal",
+    "raft.log_matching",
+    "raft.one_vote",
+    "state.digests_equal",
+    "wal.recovery",
+];
 
 /// The checks that decide a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +39,7 @@ pub enum Scope {
     Safety,
     /// Only the guarantees in etcd's API documentation. Used for real processes of other servers.
     Etcd,
-    /// Those guarantees, a faithful restore, and no crash. Used for executables, where the cause of each exit is known.
+    /// Those guarantees, the WALs, membership and alarms, a faithful restore, and no crash. Used for executables, where the cause of each exit is known.
     Executable,
 }
 
@@ -32,6 +55,7 @@ impl Scope {
             Scope::Safety => !is_of_service,
             Scope::Executable => {
                 ["members_stay_up", epochs::DURABLE, epochs::SINGLE].contains(&check)
+                    || EXECUTABLE.contains(&checks::id(check))
                     || Scope::Etcd.counts(check)
             }
             Scope::Etcd => {
@@ -45,6 +69,14 @@ impl Scope {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_check_of_an_executable_exists_and_counts() {
+        for id in EXECUTABLE {
+            assert!(checks::find(id).is_some(), "{id}");
+            assert!(Scope::Executable.counts(&checks::in_verdict(id)), "{id}");
+        }
+    }
 
     #[test]
     fn another_system_is_held_only_to_what_it_promises() {

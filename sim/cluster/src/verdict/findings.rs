@@ -22,6 +22,7 @@ use mettle_scenarios::{Plan, checks};
 use mettle_spec::RunSpec;
 use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
+use crate::context::ledger::cuts_power;
 use crate::error::HarnessError;
 use crate::outcome::{Convergence, Outcome, Violation};
 use crate::sabotage::sabotaged;
@@ -67,6 +68,11 @@ pub(super) fn verdict(
     let (broken, inconclusive) = history(judgement, records);
     let mut findings = by_cause(broken, observed(outcome));
     findings.extend(convergence(outcome));
+    if *scope == Scope::Executable && !spec.faults().any(cuts_power) {
+        // Some releases acknowledge every write early, and only a power loss makes that the cause of anything else.
+        let early = checks::long_name(checks::COMMITTED_DURABLE);
+        findings.sort_by_key(|it| it.checker == early);
+    }
     findings.extend(service.iter().filter_map(unavailability));
     findings.extend(inconclusive);
     if let Some(doubt) = &outcome.doubt {

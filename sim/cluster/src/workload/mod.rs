@@ -19,6 +19,7 @@ mod invalid_requests;
 #[cfg(madsim)]
 mod key_races;
 mod keys;
+mod kubernetes;
 mod operation_counts;
 #[cfg(madsim)]
 mod other_protocols;
@@ -73,6 +74,7 @@ const ALL: &[Workload] = &[
     request_sizes::WORKLOAD,
     #[cfg(madsim)]
     key_races::WORKLOAD,
+    kubernetes::WORKLOAD,
 ];
 
 /// A kind of client.

@@ -58,6 +58,7 @@ fn drawn(
     }
     rules.extend(swarm.drill(&streams));
     rules.extend(swarm.recovery_faults(members, duration_ns, &streams));
+    rules.extend(swarm.kubernetes(duration_ns, &streams));
     rules
 }
 

@@ -88,6 +88,7 @@ fn render(tally: &Tally, summary: &Summary, text: &str, directory: &Path) -> Str
         tally.unreached().section(),
         xml(text)
     );
-    let title = format!("Sweep of {}", text.lines().next().unwrap_or_default());
+    let runs = text.lines().next().unwrap_or_default();
+    let title = [&[format!("Sweep of {runs}")], &summary.servers[..]].concat().join(" · ");
     page::document(verdict, &title, &repro::typed(), tally.shortfall().as_slice(), &sections)
 }

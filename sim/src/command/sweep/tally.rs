@@ -52,6 +52,7 @@ pub(super) struct Tally {
     probes: BTreeMap<String, u64>,
     examined: BTreeMap<String, u64>,
     seen: BTreeMap<String, u64>,
+    servers: std::collections::BTreeSet<String>,
     buckets: Buckets,
     coverage: Coverage,
     known: KnownRuns,
@@ -182,6 +183,8 @@ impl Tally {
         add(&mut self.probes, &verdict.probes);
         add(&mut self.examined, &verdict.examined);
         add(&mut self.seen, &verdict.seen);
+        self.servers
+            .extend(verdict.system.iter().filter(|it| it.starts_with("executable")).cloned());
     }
 
     fn word(&self, word: Status) -> u64 {
@@ -278,6 +281,7 @@ impl Tally {
             probes: self.probes.clone(),
             examined: self.examined.clone(),
             seen: self.seen.clone(),
+            servers: self.servers.iter().cloned().collect(),
             pairs: Pairs::of(&self.seen, self.faults.len()),
             unreached: self.unreached(),
             missing: self.missing(),

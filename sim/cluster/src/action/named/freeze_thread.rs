@@ -1,5 +1,6 @@
 //! Freezes one thread of an executable.
 
+use mettle_checker::display::time;
 use mettle_kinds::released::FREEZE_THREAD;
 use mettle_scenarios::time::SECOND;
 use mettle_spec::PlannedAction;
@@ -9,6 +10,7 @@ use tokio::sync::mpsc;
 use crate::action::registry::register;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
+use crate::target::executable::Identity;
 use crate::target::executable::processes::freeze_thread;
 
 register!(FREEZE_THREAD => freeze);
@@ -26,5 +28,23 @@ async fn freeze(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
         _ = began.recv() => run.ledger.effect(planned.id, Effect::Seen),
         () = run.sleep_until(planned.at_ns + SECOND) => return,
     }
-    run.sleep_until(run.now_ns() + planned.duration_ns).await;
+    let from_ns = run.now_ns();
+    run.sleep_until(from_ns + planned.duration_ns).await;
+    group.iter().for_each(|it| note_stall(run, *it, from_ns));
+}
+
+/// Makes the verdict say so if a member has stopped answering since one of its threads was frozen at `from_ns`.
+pub(in crate::action) fn note_stall(run: &RunContext, member: Member, from_ns: u64) {
+    let answered_ns = Identity::with(run.model(), |it| it.answered_ns.get(&member).copied());
+    let Some(since_ns) = answered_ns.map(|ns| ns.max(from_ns)) else { return };
+    let silent_ns = run.now_ns().saturating_sub(since_ns);
+    if run.cluster.up_since(member).is_some_and(|ns| ns < from_ns) && silent_ns > run.election_ns()
+    {
+        let what = format!(
+            "the other threads of {member} beside a frozen one: the whole member stalled from {} to {}",
+            time(since_ns),
+            time(run.now_ns())
+        );
+        run.model().not_checked_for(silent_ns, what);
+    }
 }

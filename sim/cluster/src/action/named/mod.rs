@@ -4,13 +4,13 @@
 //! name the file here. An action that a shipped scenario names is declared in [`mettle_kinds::released`].
 
 #[cfg(madsim)]
-mod freeze_thread;
+pub(super) mod freeze_thread;
 #[cfg(madsim)]
 mod hold_window;
 mod phase_requests;
 #[cfg(madsim)]
 mod request_burst;
-mod rolling_restart;
+pub(super) mod rolling_restart;
 #[cfg(madsim)]
 mod suspend_unevenly;
 #[cfg(madsim)]

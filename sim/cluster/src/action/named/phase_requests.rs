@@ -1,6 +1,7 @@
-//! Requests a recovery drill, or the tests of the epilogue. The action's span is only the request; both are phases that
-//! follow the history.
+//! Requests a recovery drill, the tests of the epilogue, or the traffic of Kubernetes. The action's span is only the
+//! request; a phase or a workload serves it.
 
+use mettle_kinds::kubernetes::KUBERNETES;
 use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL};
 use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
@@ -10,6 +11,7 @@ use crate::context::RunContext;
 
 register!(RECOVERY_DRILL => request);
 register!(EPILOGUE => request);
+register!(KUBERNETES => request);
 
 fn request(_: &RunContext, _: &PlannedAction, _: &[Member]) -> impl Future<Output = ()> {
     std::future::ready(())

@@ -2,6 +2,7 @@
 //!
 //! A simulation has only one server version, so the previous one is modelled as this one without WAL segment recycling.
 //! The real previous version rejects a WAL with recycled segments, so the operator checks the disk for them instead.
+//! Executables are swapped for the real previous release.
 
 use std::time::Duration;
 
@@ -15,17 +16,26 @@ use mettle_world::member::Member;
 use tonic::Code;
 
 use super::Operator;
+use crate::action::named::rolling_restart::swap;
 
 /// The storage version to downgrade to.
 const EARLIER: &str = "3.6.0";
 /// How long a member is down while its binary is replaced.
 const DOWN: Duration = Duration::from_millis(200);
+/// The time for the restart of one executable (ns).
+const TURN_NS: u64 = 2 * SECOND;
 
 impl Operator {
     /// Downgrades and upgrades again, stopping early if the workload ends. Returns whether a member was downgraded.
     pub(super) async fn downgrade(&self, planned: &PlannedFault, group: &[Member]) -> bool {
         let run = &self.run;
         run.model().impair(group[0], Impairment::Downgrading, run.now_ns());
+        if !run.capabilities().has_linked_tools {
+            let roll = || swap(run, planned.id, group, TURN_NS * group.len() as u64);
+            let is_done = roll().await;
+            run.sleep_until(run.now_ns() + planned.duration_ns).await;
+            return is_done && roll().await;
+        }
         if !self.request_downgrade(DowngradeAction::Enable).await {
             return false;
         }

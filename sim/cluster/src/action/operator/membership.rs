@@ -12,6 +12,7 @@ use tonic::Status;
 
 use super::Operator;
 use super::change::{Accepted, Change, is_on};
+use crate::admin_model::changes::check_refusal;
 use crate::show::Show as _;
 
 /// Errors that guarantee that a change was not applied. The first is not caused by the request itself.
@@ -93,7 +94,7 @@ impl Operator {
             (Some(Listed { id, .. }), &mut change) => {
                 let (at, result) = self.send(change, id, progress, receivers).await;
                 if result.is_ok() {
-                    self.check_visible(at, change, member, id).await;
+                    self.list_elsewhere(at, member).await;
                 }
                 result.map(|_| false)
             }
@@ -123,7 +124,7 @@ impl Operator {
         progress.is_learner = is_learner;
         // A second voter costs the quorum until it starts, so `MemberList` would fail.
         if is_learner || accepted.members.iter().filter(|it| !it.is_learner).count() != 2 {
-            self.check_visible(at, Change::Add { is_learner }, member, id).await;
+            self.list_elsewhere(at, member).await;
         }
         self.check_added(&accepted, &machine.flags.peer_url, is_learner);
         if accepted.added.is_some_and(|it| it.is_learner) {
@@ -144,7 +145,13 @@ impl Operator {
         let (at, result) = self.send(Change::Remove, id, progress, receivers).await;
         result?;
         self.check_copy_remains(progress.member, committed);
-        self.check_visible(at, Change::Remove, progress.member, id).await;
+        self.list_elsewhere(at, progress.member).await;
+        // A second removal must be refused. The built-in server gets all such calls from `request_burst`.
+        if !self.run.capabilities().handles_edge_cases
+            && self.member_at(at, progress.member).await.is_ok()
+        {
+            drop(self.request(at, Change::Remove, (progress.member, id), CALL_TIMEOUT_NS).await);
+        }
         Ok(())
     }
 
@@ -156,7 +163,11 @@ impl Operator {
         &Progress { member, is_sent_twice, .. }: &Progress,
         [at, other]: [Member; 2],
     ) -> (Member, Result<Accepted, Status>) {
-        let request = |at| self.request(at, change, (member, id), CALL_TIMEOUT_NS);
+        let request = async |at| {
+            let call_ns = self.run.now_ns();
+            let result = self.request(at, change, (member, id), CALL_TIMEOUT_NS).await;
+            result.inspect_err(|status| check_refusal(&self.run, at, call_ns, status.message()))
+        };
         if !is_sent_twice || other == at {
             return (at, request(at).await);
         }
@@ -174,29 +185,13 @@ impl Operator {
         if second.is_ok() { (other, second) } else { (at, first) }
     }
 
-    /// Checks that a change that `at` has acknowledged is visible to a linearizable `MemberList` on the other members.
-    /// Failed calls are not retried, because a moment later even a stale read would show the change.
-    async fn check_visible(&self, at: Member, change: Change<'_>, member: Member, id: u64) {
-        if self.run.model().epoch().is_none() {
-            return;
-        }
-        let others = self.run.model().members().into_iter().filter(|it| ![at, member].contains(it));
-        let calls = others.map(async |it| (it, self.client.member_list(it, true, SECOND).await));
-        let (what, defect) = match change {
-            Change::Add { .. } => (format!("the addition of {id:016x}"), "omits that member"),
-            Change::Promote => (format!("the promotion of {id:016x}"), "shows no such voter"),
-            Change::Remove => (format!("the removal of {id:016x}"), "still has that member"),
-            Change::Move(url) => {
-                (format!("{id:016x}'s new peer URL {url}"), "does not show that URL")
-            }
-        };
-        for (other, list) in join_all(calls).await {
-            let Ok(list) = list else { continue };
-            let reason = format!(
-                "{at} acknowledged {what}, but a later linearizable MemberList on {other} {defect}"
-            );
-            let entry = list.members.iter().find(|it| it.id == id);
-            self.run.verify(checks::CHANGE_LISTED, change.is_shown(entry), reason);
+    /// Lists the members everywhere but at `at`, which has acknowledged a change to `member`, so that the model can
+    /// compare the lists. Failed calls are not retried, because a moment later even a stale read would show the change.
+    async fn list_elsewhere(&self, at: Member, member: Member) {
+        if self.run.model().epoch().is_some() {
+            let others =
+                self.run.model().members().into_iter().filter(|it| ![at, member].contains(it));
+            join_all(others.map(|it| self.client.member_list(it, true, SECOND))).await;
         }
     }
 

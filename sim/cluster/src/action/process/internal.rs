@@ -15,6 +15,7 @@ use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 use tokio::sync::oneshot;
 
+use crate::action::named::freeze_thread::note_stall;
 use crate::action::witness::REPLACED_WITHIN_HEARTBEATS;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
@@ -77,7 +78,9 @@ pub(super) async fn stall(
     let span = run.fault_begins(planned, &run.view().against_rest(vec![member]));
     run.ledger.effect(planned.id, Effect::Seen);
     explains_exit(run, planned, member, DiskEffect { stalled: 1, ..DiskEffect::default() });
-    run.sleep_until(run.environment.now_ns() + stall_ns).await;
+    let from_ns = run.now_ns();
+    run.sleep_until(from_ns + stall_ns).await;
+    note_stall(run, member, from_ns);
     drop(stalled);
     run.fault_ends(planned, span);
 }

@@ -12,6 +12,15 @@ use crate::sabotage::sabotaged;
 const TTL_MAX: i64 = 9_000_000_000;
 
 impl Recorder {
+    /// Returns the ids of the records that meet a condition.
+    #[cfg(madsim)]
+    pub(crate) fn find_ids(
+        &self,
+        is_wanted: impl Fn(&mettle_checker::history::Record) -> bool,
+    ) -> Vec<u64> {
+        self.state().records.iter().filter(|it| is_wanted(it)).map(|it| it.id).collect()
+    }
+
     /// Returns whether `member` successfully served an operation or watch response that began at or after `from_ns`.
     pub fn served_since(&self, member: Member, from_ns: u64) -> bool {
         if sabotaged!("every member has served again") {

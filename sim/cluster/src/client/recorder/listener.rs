@@ -34,3 +34,11 @@ impl fmt::Debug for Listener {
         write!(f, "Listener({})", self.0.is_some())
     }
 }
+
+#[cfg(madsim)]
+impl super::Recorder {
+    /// Sets a callback for each call that succeeds. It must not use the recorder.
+    pub(crate) fn on_success(&self, callback: impl Fn(&Record) + Send + 'static) {
+        self.state().successes = Listener(Some(Box::new(move |it| callback(it.record))));
+    }
+}

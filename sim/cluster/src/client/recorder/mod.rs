@@ -61,6 +61,8 @@ struct State {
     wire_forms: WireForms,
     cases: BTreeMap<&'static str, u64>,
     listener: Listener,
+    /// Sees each call that succeeds.
+    successes: Listener,
     /// The processes whose member is chosen by a proxy or a library.
     indirect: BTreeSet<u64>,
     /// The revision that each watch cache has reached.
@@ -275,6 +277,9 @@ impl Recorder {
         };
         let record = &state.records[id as usize];
         state.listener.notify(RecordUpdate { now_ns, record, is_over: true });
+        if record.outcome == Outcome::Ok {
+            state.successes.notify(RecordUpdate { now_ns, record, is_over: true });
+        }
         record.outcome
     }
 

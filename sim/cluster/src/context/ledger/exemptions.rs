@@ -94,7 +94,7 @@ fn scopes(action: &Action, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
     }
 }
 
-fn cuts_power(fault: &Fault) -> bool {
+pub(crate) fn cuts_power(fault: &Fault) -> bool {
     let Fault::Process(fault) = fault else { return false };
     matches!(
         fault,

@@ -23,7 +23,7 @@ use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 
 use crate::client::recorder::Recorder;
-pub(crate) use exemptions::{numbers, of_member};
+pub(crate) use exemptions::{cuts_power, numbers, of_member};
 
 /// The record of a run's faults and exemptions. Clones share the same state.
 #[derive(Clone, Debug, Default)]

@@ -50,6 +50,9 @@ pub struct RunArgs {
     /// At time AT (ns), switch to the alternative random streams with this NUMBER
     #[arg(long, value_name = "AT:NUMBER")]
     fork: Option<Fork>,
+    /// Write the members' files into this directory when the run ends or stops
+    #[arg(long)]
+    export: Option<PathBuf>,
     /// Step budget for the linearizability search
     #[arg(long, default_value_t = STEPS)]
     steps: u64,
@@ -106,6 +109,7 @@ fn run_and_check(
         log: args.log.clone(),
         is_reported: args.tape || args.report.is_some(),
         fork: args.fork,
+        export: args.export.clone(),
         ..Options::new(subject.clone(), trace)
     };
     #[cfg(madsim)]

@@ -9,7 +9,7 @@ use mettle_spec::RunSpec;
 use mettle_world::host::{CLIENT_PORT, ClientNumber, Host, client_url};
 use mettle_world::member::Member;
 
-use super::{Programs, with_tls};
+use super::{Programs, settings, with_tls};
 use crate::target::Boot;
 
 /// The client port with TLS, which only the proxy uses. The simulated clients have no TLS.
@@ -49,9 +49,11 @@ pub(super) fn member(chosen: &Programs, program: &Path, boot: &Boot) -> io::Resu
         *urls = format!("{urls},{}", tls_url(boot.member));
     }
     let mut command = base(program).args(args).args(&chosen.server_flag);
-    // A release ignores a variable that it does not know, but would reject such a flag.
-    for (flag, value) in settings(boot).into_iter().filter(|(flag, _)| !chosen.has_flag(flag)) {
-        command = command.env(&format!("ETCD_{}", flag.to_uppercase().replace('-', "_")), &value);
+    for (name, value) in settings::variables(chosen, chosen.release(program), &boot.spec) {
+        command = command.env(&name, &value);
+    }
+    for (name, value) in chosen.variables() {
+        command = command.env(name, value);
     }
     for file in &chosen.server_file {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
@@ -73,23 +75,4 @@ pub(super) fn restore(
         .args(["snapshot", "restore", path, "--data-dir=/data"])
         .args(args.iter().map(|it| with_tls(it, chosen.has_peer_tls())))
         .file(path, snapshot)
-}
-
-fn settings(boot: &Boot) -> [(&'static str, String); 11] {
-    let (cluster, limits) = (&boot.spec.cluster, &boot.spec.limits);
-    [
-        ("data-dir", "/data".to_owned()),
-        ("logger", "zap".to_owned()),
-        ("heartbeat-interval", cluster.heartbeat_ms.to_string()),
-        ("election-timeout", cluster.election_ms.to_string()),
-        ("snapshot-count", cluster.snapshot_count.to_string()),
-        // For etcd, 0 selects the default.
-        ("experimental-snapshot-catchup-entries", cluster.catch_up_entries.max(1).to_string()),
-        ("experimental-compaction-batch-limit", limits.compaction_step.to_string()),
-        ("experimental-watch-progress-notify-interval", "1s".to_owned()),
-        ("auth-token-ttl", limits.token_ttl_s.to_string()),
-        // The lowest cost, because hashing takes real time.
-        ("bcrypt-cost", "4".to_owned()),
-        ("grpc-keepalive-min-time", "1ms".to_owned()),
-    ]
 }

@@ -5,6 +5,7 @@ use mettle_exec::ExitStatus;
 use mettle_faults::exits::{self, Ending, FatalMessage, mentions, reported_disk_error};
 use mettle_world::disk::FileClass;
 
+use super::stack::Stack;
 use crate::target::{Cause, Ended};
 
 const REASON_CHARS_MAX: usize = 400;
@@ -44,6 +45,7 @@ const DAMAGE: [&str; 14] = [
 #[derive(Default)]
 pub(super) struct Output {
     lines: exits::Output,
+    pub(super) stack: Stack,
     /// When it first logged its removal (ns).
     removed_ns: Option<u64>,
 }
@@ -53,6 +55,7 @@ impl Output {
         self.removed_ns =
             self.removed_ns.or(REMOVED.iter().any(|it| line.contains(it)).then_some(now_ns));
         self.lines.add_line(now_ns, line);
+        self.stack.add(line);
     }
 
     /// `may_be_damaged` means that the plan lets faults damage the member's files.

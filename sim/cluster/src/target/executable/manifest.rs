@@ -68,6 +68,9 @@ fn hash_file(path: &Path) -> Option<String> {
 pub(crate) struct Identity {
     /// The versions in `Status` responses.
     pub(crate) versions: BTreeSet<String>,
+    /// When each member last answered `Status` (ns).
+    #[cfg(madsim)]
+    pub(crate) answered_ns: BTreeMap<mettle_world::member::Member, u64>,
     /// The hash of each file that a process has loaded.
     pub(crate) hashes: BTreeMap<PathBuf, String>,
 }

@@ -15,8 +15,13 @@ pub(crate) mod processes;
 #[path = "unsupported.rs"]
 pub(crate) mod processes;
 mod programs;
+mod release;
+mod settings;
+#[cfg(all(madsim, target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
+mod stack;
 mod stale_renewals;
-mod support;
+pub(crate) mod support;
+mod wal;
 
 use mettle_checker::history::Record;
 use mettle_kinds::{Requirement, UNDOCUMENTED};
@@ -32,6 +37,7 @@ use mettle_world::{environment::Environment, member::Member};
 
 use super::{Boot, Capabilities, Process, Proxy, Scope, Target, Tools};
 use crate::error::HarnessError;
+use crate::stored_log::NewDecoder;
 pub(crate) use manifest::Identity;
 pub use manifest::{Manifest, changed_files};
 pub use probes::COUNTERPARTS;
@@ -44,13 +50,16 @@ const CPU_IS_VISIBLE: &str = "that the run repeats on another CPU, or if the pro
 /// The target whose members are these programs.
 pub struct Executable {
     programs: Programs,
+    /// Whether every program is a release of etcd.
+    is_etcd: bool,
     tools: &'static dyn Tools,
 }
 
 impl Executable {
     /// The programs must have been [found](Programs::find).
     pub fn new(programs: Programs, tools: &'static dyn Tools) -> Executable {
-        Executable { programs, tools }
+        let is_etcd = programs.releases().iter().all(Option::is_some);
+        Executable { programs, is_etcd, tools }
     }
 }
 
@@ -125,7 +134,8 @@ impl Target for Executable {
             reason: cause.to_string(),
             trace: Vec::new(),
         })?;
-        Ok(support::NOT_CHECKED.into_iter().chain((!fixes_cpu).then_some(CPU_IS_VISIBLE)).collect())
+        let gaps = [support::internals(self.is_etcd)].into_iter().chain(support::NOT_CHECKED);
+        Ok(gaps.chain((!fixes_cpu).then_some(CPU_IS_VISIBLE)).collect())
     }
 
     /// Every scenario loads, so a fault at a probe without a counterpart is skipped here.
@@ -151,6 +161,10 @@ impl Target for Executable {
 
     fn supports(&self, test: DirectedTest) -> bool {
         support::DIRECTED_TESTS.contains(&test)
+    }
+
+    fn wal_decoder(&self) -> Option<NewDecoder> {
+        self.is_etcd.then_some(|| Box::<wal::Decoder>::default())
     }
 
     fn signs_tokens(&self, _: &RunSpec) -> bool {

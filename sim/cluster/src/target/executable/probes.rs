@@ -1,6 +1,7 @@
 //! Finds the counterparts in etcd of the built-in server's probes, states and tasks.
 #![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs set breakpoints"))]
 
+use mettle_excuses::Release;
 use mettle_scenarios::fault::executable::{KERNEL_PROBES, is_probe};
 use mettle_scenarios::fault::{Fault, MemberState, ProcessFault, Task, Trigger};
 use mettle_spec::{Action, PlannedAction};
@@ -18,10 +19,32 @@ pub const COUNTERPARTS: &[(&str, &str)] = &[
     ("member added", "fn:(*RaftCluster).AddMember"),
     ("member removed", "fn:(*RaftCluster).RemoveMember"),
     ("snapshot in place", "fn:(*watchableStore).Restore"),
+    ("snapshot written, not yet in place", "fn:OpenSnapshotBackend"),
     ("snapshot sent", "fn:(*EtcdServer).sendMergedSnap"),
     ("state defragmented", "fn:backend.defragdb"),
     ("wal written, not yet synced", WAL_WRITTEN),
+    ("watcher is behind the recent changes", "fn:mvcc.kvsToEvents"),
 ];
+
+/// Functions that etcd has renamed: the old name, the first release with the new one, and that name.
+const RENAMED: [(&str, Release, &str); 2] = [
+    ("openSnapshotBackend", Release(3, 6, 0), "OpenSnapshotBackend"),
+    ("(*watchWatchServer).Send", Release(3, 7, 0), "(*serverStream).SendMsg"),
+];
+
+/// Returns the name that a function has in a release, so that a scenario may use either.
+pub(crate) fn name_in(release: Option<Release>, function: &str) -> &str {
+    match (release, RENAMED.iter().find(|it| it.0 == function || it.2 == function)) {
+        (Some(release), Some(&(old, since, new))) => {
+            if release < since {
+                old
+            } else {
+                new
+            }
+        }
+        _ => function,
+    }
+}
 
 /// Returns the probes at which a swarm aims its faults.
 pub(crate) fn drawn() -> Vec<&'static str> {
@@ -110,6 +133,15 @@ mod tests {
     fn each_counterpart_is_a_probe_of_an_executable() {
         for (probe, function) in COUNTERPARTS {
             assert!(is_probe(function), "{probe}");
+        }
+    }
+
+    #[test]
+    fn a_renamed_function_has_the_name_of_its_release() {
+        for name in ["openSnapshotBackend", "OpenSnapshotBackend"] {
+            let names = [5, 6].map(|minor| name_in(Some(Release(3, minor, 9)), name));
+            assert_eq!(names, ["openSnapshotBackend", "OpenSnapshotBackend"]);
+            assert_eq!(name_in(None, name), name);
         }
     }
 }

@@ -10,21 +10,24 @@ use std::rc::{Rc, Weak};
 use std::task::Poll;
 
 use madsim::time::TimeHandle;
+use mettle_excuses::Release;
 use mettle_exec::{Event, ExitStatus, Function, Machines, Process};
 use mettle_observe::model::Flags;
 use mettle_observe::observer::Observer;
 use mettle_platform::BoxFuture;
 use mettle_platform::hook::Hook as _;
+use mettle_reports::timeline::Topic;
 use mettle_scenarios::fault::executable::{FUNCTION, KERNEL_PROBES};
 use mettle_spec::RunSpec;
-use mettle_world::disk::{FileClass, Profile};
+use mettle_world::disk::{Caller, FileClass, IoMode, Profile};
 use mettle_world::environment::Environment;
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
 use tokio::sync::watch;
 
 use super::exit::{Output, printable};
-use super::{Identity, command};
+use super::{Identity, command, settings, wal};
+use crate::stored_log::StoredLogs;
 use crate::target::executable::{Programs, probes};
 use crate::target::{Boot, Cause, Ended};
 
@@ -40,8 +43,8 @@ struct State {
     machines: Machines,
     observer: Observer,
     environment: Environment,
-    /// The plan's function probes, by the name of the function.
-    probes: BTreeMap<&'static str, &'static str>,
+    /// The plan's function probes.
+    probes: BTreeSet<&'static str>,
     /// The breakpoints in each program.
     functions: BTreeMap<&'static PathBuf, Vec<Function>>,
     running: RefCell<BTreeMap<Member, Weak<RefCell<Process>>>>,
@@ -61,7 +64,7 @@ pub(crate) fn check_support() -> io::Result<bool> {
 
 /// Gives the disks a file system. No clone of the environment may exist yet.
 pub(crate) fn mount(chosen: &Programs, environment: &mut Environment) {
-    let profile = if chosen.strict_posix { Profile::Posix } else { Profile::Journalled };
+    let profile = if chosen.strict_posix { Profile::Unordered } else { Profile::Journalled };
     let classify = |path: &str| match path {
         "member/snap/db" => FileClass::State,
         _ => FileClass::of(path.trim_start_matches("member/")),
@@ -81,16 +84,17 @@ pub(crate) fn start(
     // The observer counts probes by static names, and a process has only one run.
     let faults = spec.actions.iter().cloned().map(probes::translate).collect::<Vec<_>>().leak();
     let needed = faults.iter().flat_map(probes::needed);
-    let probes: BTreeMap<_, _> =
-        needed.filter_map(|it| Some((it.strip_prefix(FUNCTION)?, it))).collect();
-    let names: Vec<&str> = probes.keys().copied().collect();
+    let probes: BTreeSet<_> = needed.filter(|it| it.starts_with(FUNCTION)).collect();
     let (mut functions, (failure, _)) = (BTreeMap::new(), watch::channel(String::new()));
-    for program in chosen.server.iter().chain(&chosen.swap_server).filter(|_| !names.is_empty()) {
+    for program in chosen.server.iter().chain(&chosen.swap_server).filter(|_| !probes.is_empty()) {
+        let names: Vec<_> =
+            probes.iter().map(|it| function_of(chosen.release(program), it)).collect();
         match mettle_exec::find_functions(program, &names) {
             Ok(found) => drop(functions.insert(program, found)),
             Err(error) => drop(failure.send_replace(error.to_string())),
         }
     }
+    settings::overridden(chosen, spec).for_each(|it| observer.model().not_checked(it));
     let state = State {
         chosen,
         machines: Machines::new(streams, net, disk, clock, trace),
@@ -103,6 +107,11 @@ pub(crate) fn start(
         failure,
     };
     STATE.set(Some(Box::leak(Box::new(state))));
+}
+
+/// Returns the name of a probe's function in a release.
+fn function_of(release: Option<Release>, probe: &str) -> &str {
+    probes::name_in(release, probe.strip_prefix(FUNCTION).unwrap_or_default())
 }
 
 /// Completes when a process has escaped from the simulation, or could not start.
@@ -133,6 +142,14 @@ pub(super) async fn run(boot: Boot, stop: BoxFuture<'static, ()>) -> Result<(), 
         Ok((ExitStatus::Code(0) | ExitStatus::Signal(libc::SIGTERM), true)) => return Ok(()),
         Ok((status, _)) => {
             let ended = output.borrow_mut().explain(now_ns(), status, boot.spec.unrestricted);
+            if let Some(stack) = output.borrow().stack.text() {
+                state.observer.model().annotate(
+                    Topic::Stack,
+                    Some(boot.member),
+                    now_ns()..now_ns(),
+                    stack,
+                );
+            }
             if state.machines.totals().syncs > 0 || matches!(ended.cause, Cause::Error(_)) {
                 return Err(ended);
             }
@@ -220,17 +237,61 @@ impl State {
         Ok((status.map_err(escaped)?, is_requested))
     }
 
-    fn spawn(&'static self, boot: &Boot, output: Rc<RefCell<Output>>) -> io::Result<Process> {
+    /// Returns the program that a member runs now, or after a swap.
+    fn program(&self, member: Member, after_swap: bool) -> &'static PathBuf {
         let Programs { server, swap_server, .. } = self.chosen;
-        let swapped = swap_server.as_ref().filter(|_| self.swapped.borrow().contains(&boot.member));
-        let program = swapped.unwrap_or(&server[boot.member.index() % server.len()]);
-        let command = command::member(self.chosen, program, boot)?
-            .on_line(log_to(output))
-            .on_event(|event| probe_of(event).into_iter().for_each(|it| self.observer.probe(it)));
+        let is_swapped = self.swapped.borrow().contains(&member) != after_swap;
+        swap_server
+            .as_ref()
+            .filter(|_| is_swapped)
+            .unwrap_or(&server[member.index() % server.len()])
+    }
 
-        let mut process = self.machines.spawn(Host::Member(boot.member), command, sleep_until)?;
+    /// Runs `sync` on the machine of a member that has created its files. etcd does not sync the names of its first
+    /// files, and a power loss that took them all, however long after, would hide every other mistake.
+    fn sync_machine(&self, member: Member) {
+        self.environment.disk.with(member, |disk, now_ns| {
+            let caller = Caller { now_ns, incarnation: disk.incarnation(), mode: IoMode::Waiting };
+            drop(disk.sync_all(caller, false));
+        });
+    }
+
+    fn spawn(&'static self, boot: &Boot, output: Rc<RefCell<Output>>) -> io::Result<Process> {
+        let (member, model, program) =
+            (boot.member, self.observer.model(), self.program(boot.member, false));
+        let (release, spec, mut log) =
+            (self.chosen.release(program), boot.spec.clone(), log_to(output));
+        let logs = StoredLogs::of(model);
+        logs.restarts(member);
+        if let Some(release) = release {
+            Identity::with(model, |it| it.versions.insert(release.to_string()));
+        }
+        let has_wal =
+            self.environment.disk.view_durable(member, |it| !it.files(wal::DIRECTORY).is_empty());
+        let mut is_installing = self.chosen.strict_posix && release.is_some() && !has_wal;
+        let command = command::member(self.chosen, program, boot)?
+            .on_line(move |line| {
+                settings::ignored(line, release, &spec)
+                    .into_iter()
+                    .for_each(|it| model.not_checked_for(u64::MAX - 1, it));
+                log(line);
+            })
+            .on_event(move |event| {
+                if matches!(event, Event::SyncFinished) {
+                    logs.synced(member);
+                }
+                if matches!(event, Event::ConnectionAccepted) && std::mem::take(&mut is_installing)
+                {
+                    self.sync_machine(member);
+                }
+                probe_of(event).into_iter().for_each(|it| self.observer.probe(it));
+            });
+        let mut process = self.machines.spawn(Host::Member(member), command, sleep_until)?;
         if let Some(functions) = self.functions.get(program) {
-            process.set_breakpoints(functions, |name| self.observer.probe(self.probes[name]))?;
+            process.set_breakpoints(functions, move |name| {
+                let hit = self.probes.iter().filter(|it| function_of(release, it) == name);
+                hit.for_each(|it| self.observer.probe(it));
+            })?;
         }
         Ok(process)
     }
@@ -266,9 +327,16 @@ fn probe_of(event: Event) -> Option<&'static str> {
 
 /// Returns whether any of the programs can reach a probe of the plan.
 pub(crate) fn has_probe(probe: &str) -> bool {
-    let mut functions = state().functions.values().flatten();
-    KERNEL_PROBES.contains(&probe)
-        || functions.any(|it| probe.strip_prefix(FUNCTION) == Some(it.name()))
+    let has = |(program, functions): (&&PathBuf, &Vec<Function>)| {
+        let name = function_of(state().chosen.release(program), probe);
+        functions.iter().any(|it| it.name() == name)
+    };
+    KERNEL_PROBES.contains(&probe) || state().functions.iter().any(has)
+}
+
+/// Returns the release of etcd that a member runs now, or after a swap.
+pub(crate) fn release(member: Member, after_swap: bool) -> Option<Release> {
+    state().chosen.release(state().program(member, after_swap))
 }
 
 /// Makes a member run its other program, from its next start on.

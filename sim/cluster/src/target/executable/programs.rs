@@ -4,6 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use mettle_excuses::Release;
 use serde::{Deserialize, Serialize};
 
 use crate::error::HarnessError;
@@ -25,12 +26,21 @@ pub struct Programs {
     /// Pass this flag to every member; can be repeated
     #[arg(long, value_name = "FLAG", requires = "server", allow_hyphen_values = true)]
     pub(crate) server_flag: Vec<String>,
+    /// Set this environment variable for every member, such as GOGC=off; can be repeated
+    #[arg(long, value_name = "NAME=VALUE", requires = "server", value_parser = assignment)]
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) server_env: Vec<String>,
     /// Give every member this file, as /etc/server/NAME; can be repeated
     #[arg(long, value_name = "PATH", requires = "server")]
     pub(crate) server_file: Vec<PathBuf>,
     /// Keep only what POSIX promises through a power loss, instead of what ext4 does
     #[arg(long, requires = "server")]
     pub(crate) strict_posix: bool,
+}
+
+fn assignment(text: &str) -> Result<String, &'static str> {
+    let is_valid = text.split_once('=').is_some_and(|(name, _)| !name.is_empty());
+    is_valid.then(|| text.to_owned()).ok_or("expected NAME=VALUE, such as GOGC=off")
 }
 
 /// Gives the peer URLs in `text` the scheme `https`, if `has_tls`.
@@ -68,7 +78,12 @@ impl Programs {
             .into_iter()
             .flat_map(|(flag, all)| all.iter().flat_map(move |it| [flag.into(), it.into()]));
         let flags = self.server_flag.iter().map(|flag| format!("--server-flag={flag}").into());
-        paths.chain(flags).chain(self.strict_posix.then(|| "--strict-posix".into())).collect()
+        let variables = self.server_env.iter().map(|it| format!("--server-env={it}").into());
+        paths
+            .chain(flags)
+            .chain(variables)
+            .chain(self.strict_posix.then(|| "--strict-posix".into()))
+            .collect()
     }
 
     /// Returns the file name of the first program.
@@ -86,6 +101,21 @@ impl Programs {
     /// Returns the programs, and the files that they are given.
     pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
         self.server.iter().chain(&self.swap_server).chain(&self.server_file)
+    }
+
+    /// Returns the release of one of the programs, if it is etcd.
+    pub(crate) fn release(&self, program: &Path) -> Option<Release> {
+        if self.are_mettle() { None } else { super::release::of(program) }
+    }
+
+    /// Returns the release of each program.
+    pub(crate) fn releases(&self) -> Vec<Option<Release>> {
+        self.server.iter().chain(&self.swap_server).map(|it| self.release(it)).collect()
+    }
+
+    /// Returns the names and values of `--server-env`.
+    pub(crate) fn variables(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.server_env.iter().filter_map(|it| it.split_once('='))
     }
 
     pub(crate) fn has_flag(&self, name: &str) -> bool {
@@ -137,7 +167,7 @@ mod tests {
 
     #[test]
     fn the_arguments_repeat_the_choice() {
-        let words = "--server a --server b --swap-server c --server-file k --server-flag=--peer-auto-tls --strict-posix";
+        let words = "--server a --server b --swap-server c --server-file k --server-flag=--peer-auto-tls --server-env=A=b --strict-posix";
         let command = Programs::augment_args(clap::Command::new("sim").no_binary_name(true));
         let chosen =
             Programs::from_arg_matches(&command.get_matches_from(words.split(' '))).unwrap();

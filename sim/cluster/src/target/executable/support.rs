@@ -1,5 +1,6 @@
 //! Decides which parts of a scenario apply to an executable: those that etcd has, and is designed to survive.
 
+use mettle_excuses::Release;
 use mettle_kinds::Requirement;
 use mettle_scenarios::Scenario;
 use mettle_scenarios::directed::DirectedTest;
@@ -10,6 +11,9 @@ use mettle_spec::RunSpec;
 use super::Programs;
 use crate::error::HarnessError;
 
+/// The first release of etcd that can be downgraded while it runs.
+pub(crate) const ONLINE_DOWNGRADE: Release = Release(3, 6, 0);
+
 /// The directed tests that need nothing but etcd's API.
 pub(crate) const DIRECTED_TESTS: &[DirectedTest] = &[
     DirectedTest::BareQuorum,
@@ -19,9 +23,17 @@ pub(crate) const DIRECTED_TESTS: &[DirectedTest] = &[
     DirectedTest::Defragment,
 ];
 
-/// What no run of an executable checks.
-pub(crate) const NOT_CHECKED: [&str; 3] = [
-    "Raft, WAL and leak invariants, which need the built-in server; availability gives only notes",
+/// Returns the largest gap in the checks of an executable.
+pub(crate) fn internals(is_wal_read: bool) -> &'static str {
+    if is_wal_read {
+        "Raft messages and leaks, which need the built-in server; availability gives only notes"
+    } else {
+        "Raft, WAL and leak invariants, which need etcd or the built-in server; availability gives only notes"
+    }
+}
+
+/// What else no run of an executable checks.
+pub(crate) const NOT_CHECKED: [&str; 2] = [
     "the JSON gateway, gzip, status queries, automatic compaction and Mettle's own limits",
     "recovery beyond etcd's manual, arbiters and read replicas; damaged disks and torn sectors, unless `unrestricted`",
 ];
@@ -30,6 +42,9 @@ impl Programs {
     /// Returns why a kind of fault is not injected. An `unrestricted` plan may damage the disks.
     pub(crate) fn refusal(&self, kind: &Kind, unrestricted: bool) -> Option<&'static str> {
         match Requirement::from(kind) {
+            _ if kind.word == "downgrade" => (!self.can_downgrade()).then_some(
+                "it needs etcd 3.6 or later, and the minor release before it as --swap-server",
+            ),
             Requirement::BuiltInServer(reason) => Some(reason),
             Requirement::SecondExecutable => {
                 self.swap_server.is_none().then_some("it needs --swap-server")
@@ -44,6 +59,15 @@ impl Programs {
                 ),
             _ => None,
         }
+    }
+
+    fn can_downgrade(&self) -> bool {
+        let earlier = self.swap_server.as_ref().and_then(|it| self.release(it));
+        earlier.is_some_and(|Release(major, minor, _)| {
+            let is_next =
+                |it: Release| (it.0, it.1) == (major, minor + 1) && it >= ONLINE_DOWNGRADE;
+            self.server.iter().all(|it| self.release(it).is_some_and(is_next))
+        })
     }
 
     /// Makes a swarm draw the faults of executables in place of what they do not support.

@@ -37,6 +37,10 @@ pub(crate) fn has_probe(_: &str) -> bool {
     false
 }
 
+pub(crate) fn release(_: Member, _: bool) -> Option<mettle_excuses::Release> {
+    None
+}
+
 pub(crate) fn swap(_: Member) {}
 
 pub(crate) fn freeze_thread(_: Member, _: impl FnOnce()) -> Option<Box<dyn Send>> {

@@ -62,6 +62,8 @@ pub(in super::super) struct Summary {
     /// The coverage that a sweep of this size requires but lacks. If there is any, the sweep's result is unknown.
     pub(super) missing: Vec<String>,
     pub(super) build: Build,
+    /// The executables that ran, with their releases.
+    pub(in super::super) servers: Vec<String>,
     pub(in super::super) coverage: Coverage,
     /// The empty cells of the matrix that no exclusion explains.
     pub(super) gaps: Vec<String>,
@@ -80,6 +82,7 @@ impl Summary {
             self.error,
         )];
         lines.push(format!("  seeds {}, build {}", self.seeds, self.build));
+        lines.extend(self.servers.iter().map(|it| format!("  server {it}")));
         if let Some(stopped) = self.stopped {
             lines.push(format!("  stopped {stopped}"));
         }

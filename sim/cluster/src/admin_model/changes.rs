@@ -1,0 +1,180 @@
+//! Decides which membership changes must be accepted, and which refused, by the member list just before them.
+//!
+//! # Source
+//! etcd's `mayAddMember`, `mayRemoveMember` and `ValidateConfigurationChange`.
+
+use mettle_api::etcdserverpb::Member as Listed;
+use mettle_scenarios::checks;
+
+use super::{Calls, Case, Done, Request};
+
+fn quorum(voters: usize) -> usize {
+    voters / 2 + 1
+}
+
+fn voters(members: &[Listed]) -> impl Iterator<Item = &Listed> {
+    members.iter().filter(|it| !it.is_learner)
+}
+
+/// A member gets its name when it first runs.
+fn started(members: &[Listed]) -> impl Iterator<Item = &Listed> {
+    voters(members).filter(|it| !it.name.is_empty())
+}
+
+fn describe(request: &Request) -> String {
+    match request {
+        Request::Add { url, is_learner: true } => format!("MemberAdd of a learner at {url}"),
+        Request::Add { url, .. } => format!("MemberAdd of a voter at {url}"),
+        Request::Promote(id) => format!("MemberPromote of {id:016x}"),
+        Request::Remove(id) => format!("MemberRemove of {id:016x}"),
+        Request::Update(id, _) => format!("MemberUpdate of {id:016x}"),
+        Request::List | Request::Raise(_) | Request::Disarm(_) | Request::ListAlarms => {
+            unreachable!("it is no change")
+        }
+    }
+}
+
+/// Checks each accepted change that no other can have overlapped.
+pub(super) fn check_accepted(calls: &Calls) -> Vec<Case> {
+    let mut cases = Vec::new();
+    for change in calls.done() {
+        let Some(list) = calls
+            .lists()
+            .rfind(|it| it.at == change.at && it.precedes(&change))
+            .filter(|_| is_change(&change))
+        else {
+            continue;
+        };
+        if calls.changes(list.call_ns..=change.return_ns) > 1 {
+            continue;
+        }
+        let accepted = |why: &str| {
+            format!("{} accepted {}, although {why}", change.at, describe(change.request))
+        };
+        let failure = invalidity(change.request, &list.reply.members).map(accepted);
+        cases.push(Case { check: checks::CHANGE_INVALID, at_ns: change.return_ns, failure });
+        if let Request::Add { is_learner: false, .. } = change.request {
+            let (count, ready) =
+                (voters(&change.reply.members).count(), started(&change.reply.members).count());
+            let failure = (count > 2 && ready < quorum(count))
+                .then(|| accepted(&format!("only {ready} of the {count} voters have started")));
+            cases.push(Case { check: checks::STARTED_QUORUM, at_ns: change.return_ns, failure });
+        }
+    }
+    cases
+}
+
+fn is_change(call: &Done<'_>) -> bool {
+    matches!(
+        call.request,
+        Request::Add { .. } | Request::Promote(_) | Request::Remove(_) | Request::Update(..)
+    )
+}
+
+/// Returns why a change makes no sense for these members.
+fn invalidity(request: &Request, members: &[Listed]) -> Option<&'static str> {
+    let find = |id: &u64| members.iter().find(|it| it.id == *id);
+    match request {
+        Request::Add { url, .. } if members.iter().any(|it| it.peer_urls.contains(url)) => {
+            Some("a member has that URL")
+        }
+        Request::Promote(id) | Request::Remove(id) | Request::Update(id, _)
+            if find(id).is_none() =>
+        {
+            Some("there is no such member")
+        }
+        Request::Promote(id) if find(id).is_some_and(|it| !it.is_learner) => Some("it is a voter"),
+        _ => None,
+    }
+}
+
+/// Returns why `error` is a wrong reason to refuse a change. `connected` is the number of voters, with the receiver,
+/// that it has certainly been connected to for long enough.
+#[cfg_attr(not(madsim), allow(dead_code, reason = "real processes keep their members"))]
+pub(super) fn wrong_refusal(
+    request: &Request,
+    error: &str,
+    members: &[Listed],
+    connected: usize,
+) -> Option<String> {
+    let (count, is_valid) = (voters(members).count(), invalidity(request, members).is_none());
+    let has = |part| error.contains(part) && is_valid;
+    let reachable = || format!("{connected} of the {count} voters were connected");
+    let ready = |except| started(members).filter(|it| it.id != except).count();
+    let why = match request {
+        Request::Add { .. }
+            if has("unhealthy") && (count == 1 || connected >= quorum(count + 1)) =>
+        {
+            reachable()
+        }
+        Request::Remove(_) if has("unhealthy") && connected > quorum(count - 1) => reachable(),
+        Request::Add { is_learner, .. }
+            if has("not enough started") && (*is_learner || ready(0) >= quorum(count + 1)) =>
+        {
+            "enough voters had started".to_owned()
+        }
+        Request::Remove(id) if has("not enough started") && ready(*id) >= quorum(count) => {
+            "enough voters had started".to_owned()
+        }
+        Request::Add { .. } if has("too many learner") && count == members.len() => {
+            "there was no learner".to_owned()
+        }
+        Request::Add { .. } if has("URLs already exist") => "no member had that URL".to_owned(),
+        Request::Promote(_) | Request::Remove(_) | Request::Update(..)
+            if has("member not found") =>
+        {
+            "it had just listed that member".to_owned()
+        }
+        _ => return None,
+    };
+    Some(format!("refused {} with \"{error}\", although {why}", describe(request)))
+}
+
+#[cfg(madsim)]
+pub(crate) use refusals::check_refusal;
+
+#[cfg(madsim)]
+mod refusals {
+    use mettle_observe::model::Impairment;
+    use mettle_scenarios::checks;
+    use mettle_scenarios::time::SECOND;
+    use mettle_world::member::Member;
+
+    use super::super::{AdminHistory, Ending};
+    use crate::action::operator::change::is_on;
+    use crate::context::RunContext;
+
+    /// etcd counts a peer after five seconds of connection. The rest is the time to start and to connect.
+    const STABLE_NS: u64 = 9 * SECOND;
+
+    /// Checks the refusal of the change that was sent to `at` at `call_ns`, right after a linearizable `MemberList`.
+    pub(crate) fn check_refusal(run: &RunContext, at: Member, call_ns: u64, error: &str) {
+        let (model, history) = (run.model(), AdminHistory::of(run.model()));
+        let calls = history.calls();
+        let refused = calls.0.iter().rfind(|it| {
+            (it.at, it.call_ns) == (at, call_ns) && matches!(it.ending, Ending::Refused)
+        });
+        let list = calls
+            .lists()
+            .rfind(|it| it.at == at && it.return_ns == call_ns && Some(it.epoch) == model.epoch());
+        let Some((refused, list)) = refused.zip(list) else { return };
+        let since_ns = call_ns.saturating_sub(STABLE_NS);
+        let is_stable = |it: Member| {
+            run.cluster.up_since(it).is_some_and(|ns| ns <= since_ns)
+                && !model.is_impaired(it, &[Impairment::Targeted, Impairment::Displaced], since_ns)
+        };
+        if calls.changes(list.call_ns..=run.now_ns()) > 0 || !is_stable(at) {
+            return;
+        }
+        let stable = Member::all(run.spec.members).filter(|it| is_stable(*it));
+        let connected = stable
+            .filter(|it| super::voters(&list.reply.members).any(|voter| is_on(voter, *it)))
+            .count();
+        let wrong = super::wrong_refusal(&refused.request, error, &list.reply.members, connected);
+        run.verify(
+            checks::ADMIN_RESULT,
+            wrong.is_none(),
+            format!("{at} {}", wrong.unwrap_or_default()),
+        );
+    }
+}
