@@ -102,7 +102,7 @@ impl ClusterLogs {
         let Some(first) = self.stored.get_mut(&id) else {
             match &entry.content {
                 Content::Write(write) => {
-                    self.writes.entry(write.hash()).or_default().entries.push(id)
+                    self.writes.entry(write.hash()).or_default().entries.push(id);
                 }
                 Content::Voter(_) | Content::Removal(_) => drop(self.membership_changes.insert(id)),
                 Content::Other => {}
@@ -201,7 +201,8 @@ impl ClusterLogs {
         (durable.len() <= self.acknowledged(hash)).then(|| match lacking.last() {
             None => "no member's WAL holds it durably".to_owned(),
             Some(Stored { entry, holders, .. }) => {
-                let holders = Vec::from_iter(holders.iter().map(Member::to_string)).join(" and ");
+                let holders =
+                    holders.iter().map(Member::to_string).collect::<Vec<_>>().join(" and ");
                 format!("entry {} of term {} is durable only on {holders}", entry.index, entry.term)
             }
         })

@@ -195,7 +195,7 @@ impl ApiServer<'_> {
     async fn compare(&self, client: &mut Client, at: Member) -> Option<()> {
         let (revision, listed_ns, cached) = {
             let cache = self.cache();
-            (cache.revision, cache.listed_ns, Vec::from_iter(cache.objects.values().cloned()))
+            (cache.revision, cache.listed_ns, cache.objects.values().cloned().collect::<Vec<_>>())
         };
         (revision > 0).then_some(())?;
         let stored = self.range(client, at, RangeRequest { revision, ..pods() }).await?.kvs;

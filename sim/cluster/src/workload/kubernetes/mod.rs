@@ -9,7 +9,7 @@
 mod cache;
 mod writes;
 
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use futures_util::future::{join_all, select_all};
 use mettle_checker::history::{Blob, Request, Response};
@@ -53,7 +53,7 @@ async fn serve(run: RunContext, planned: PlannedAction) {
     let server = async |number: u64| {
         let client = run.client(ClientNumber::auxiliary(FIRST_HOST + number as u16));
         let server =
-            ApiServer { run: &run, planned: &planned, number, client, cache: Default::default() };
+            ApiServer { run: &run, planned: &planned, number, client, cache: Arc::default() };
         tokio::join!(biased; server.keep_cache(), server.read_consistently(), server.write(), server.compact());
     };
     join_all((0..planned.arguments().number(&SERVERS)).map(server)).await;
@@ -64,7 +64,7 @@ struct ApiServer<'a> {
     planned: &'a PlannedAction,
     number: u64,
     client: Client,
-    cache: std::sync::Arc<Mutex<Cache>>,
+    cache: Arc<Mutex<Cache>>,
 }
 
 impl ApiServer<'_> {
