@@ -65,7 +65,8 @@ fn each_fault_is_drawn_by_some_seed_and_none_that_is_left_out() {
         });
         let possible: BTreeSet<&str> = possible.map(|kind| kind.word).collect();
         let missing: Vec<&&str> = possible.difference(&drawn).collect();
-        assert_eq!(missing, [&"kill", &"wipe"], "of {members} members");
+        // Only `kubernetes_permille` draws that workload.
+        assert_eq!(missing, [&"kill", &"kubernetes", &"wipe"], "of {members} members");
     }
 }
 

@@ -185,8 +185,10 @@ mod tests {
         let scenario =
             load(&Source::Faults("kill".to_owned()), &Options::new(), "test", &system).unwrap();
         let (plan, span_ns) = (plan(&scenario, 0, &system), system.rules.recovery_ns);
-        let [faulty, recovering, steady] = [0, scenario.duration_ns, plan.duration_ns - span_ns]
-            .map(|from_ns| {
+        let faulty_ns =
+            mettle_plans::planner::without_quiet_period(&scenario, 0, &[], &probes()).duration_ns;
+        let [faulty, recovering, steady] =
+            [0, faulty_ns, plan.duration_ns - span_ns].map(|from_ns| {
                 let steps = plan.tape.iter().flat_map(|tape| &tape.steps);
                 steps.filter(|it| (from_ns..from_ns + span_ns).contains(&it.at_ns)).count()
             });
