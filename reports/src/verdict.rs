@@ -11,7 +11,7 @@ use mettle_checker::build::Build;
 use serde::{Deserialize, Serialize};
 
 pub use bucket::Bucket;
-pub(crate) use bucket::QUOTING;
+pub(crate) use bucket::{QUOTING, quoted_exit};
 
 /// The version of the `verdict.json` format.
 pub const VERSION: u32 = 1;

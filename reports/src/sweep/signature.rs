@@ -9,6 +9,7 @@ use std::fmt;
 use mettle_scenarios::fault::{self, ProcessState};
 
 use super::Failure;
+use crate::verdict::quoted_exit;
 
 /// The tags that are too common to identify a request.
 const COMMON: [&str; 3] = ["txn", "range_end", "serializable"];
@@ -73,7 +74,12 @@ impl fmt::Display for Signature {
 }
 
 fn symptom(failure: &Failure) -> [String; 2] {
-    [&failure.checker, failure.anomaly().unwrap_or(&failure.sentence)].map(str::to_owned)
+    // An exit says more about the cause than the unavailability that follows from it.
+    let what = match (failure.anomaly(), quoted_exit(&failure.reason)) {
+        (Some(anomaly), Some(line)) => format!("{anomaly} after the exit `{line}`"),
+        (anomaly, _) => anomaly.unwrap_or(&failure.sentence).to_owned(),
+    };
+    [failure.checker.clone(), what]
 }
 
 fn tags(failure: &Failure) -> BTreeSet<String> {

@@ -45,6 +45,19 @@ fn messages_of_one_violation_form_one_group_and_panics_do_not() {
 }
 
 #[test]
+fn an_exit_that_a_message_quotes_separates_its_group() {
+    let unserved = |seed, why: &str| {
+        failure("operator.serves", seed, &format!("unavailability: m1 does not serve ({why})"))
+    };
+    let all = groups(&[
+        unserved(1, "m1 exited: the WAL belongs to member 7"),
+        unserved(2, "m2 exited: the WAL belongs to member 9"),
+        unserved(3, "no response"),
+    ]);
+    assert_eq!(all.iter().map(|it| it.count).collect::<Vec<_>>(), [2, 1]);
+}
+
+#[test]
 fn groups_follow_what_a_shrunk_failure_needs() {
     let words = |text: &str| text.split_whitespace().map(str::to_owned).collect();
     let found = |seed, check, anomaly: &str, request, actions, is_shrunk: bool| Failure {

@@ -41,6 +41,11 @@ impl Finding {
 /// Checks whose message ends by quoting the server's error or panic. Only that quote distinguishes their findings.
 pub(crate) const QUOTING: [&str; 2] = ["members_stay_up", "no_panic"];
 
+/// Returns the fatal line, with run-specific values masked, if a message mentions a member's exit.
+pub(crate) fn quoted_exit(reason: &str) -> Option<String> {
+    reason.split_once(" exited: ").map(|(_, line)| clause(line, true))
+}
+
 /// The prefixes that start an operation's description in a message. A description ends with its client, as in `by c3`.
 const OPERATIONS: [&str; 11] = [
     "put ",
