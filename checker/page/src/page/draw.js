@@ -191,6 +191,8 @@ function drawMember(member, at) {
     const x = toX(stop.at);
     pen.fillStyle = ink.bad;
     pen.fillRect(x - 1.5, row.y - 2, 3, row.h + 4);
+    pen.fillStyle = ink.card;
+    box(x + 3, middle - 8, pen.measureText(stop.words).width + 6, 16); pen.fill();
     looseLabel(stop.words, x + 5, middle, ink.bad);
   }
 }

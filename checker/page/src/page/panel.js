@@ -80,7 +80,8 @@ function findingCard(finding, mark) {
   }
   const card = make("div", { className: "finding " + finding.verdict }, head,
     make("p", { className: "reason", textContent: finding.reason }));
-  const stack = stacks.find((note) => note.from_ns === finding.at_ns);
+  // The exit is noticed within a microsecond after its stack is complete.
+  const stack = stacks.find((note) => note.from_ns <= finding.at_ns && finding.at_ns <= note.from_ns + 1000);
   if (stack) card.append(make("pre", { className: "stack", tabIndex: 0, textContent: stack.text }));
   if (finding.at_ns !== null) {
     head.firstChild.addEventListener("click", () => visit(finding.at_ns));
