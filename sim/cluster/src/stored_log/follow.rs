@@ -189,7 +189,7 @@ impl Follower {
         }
     }
 
-    /// Follows a WAL anew that has lost records. That is a violation, unless the operator has replaced the member.
+    /// Rereads a WAL that has lost records. That is a violation, unless the operator has replaced the member.
     fn start_over(&mut self, member: Member) {
         use Impairment::{ChangingMembership, Displaced, Maintained};
         let ((decoder, records), mut left) = (self.decode(member), MemberLog::default());
