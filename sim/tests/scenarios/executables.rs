@@ -36,7 +36,7 @@ pub(super) static SESSION: Session = Session {
         Line { words: "export report disks", code: 0, expected: &[Stdout("disks/m1")] },
         Line { words: "export report disks", code: 4, expected: &[Stderr("not empty")] },
         Line {
-            words: "run etcd/recreated-key --server etcd --server-env ETCD_MISSPELT=1 --seed 1 --report-dir crash",
+            words: "run etcd/wal-hole --server etcd --server-env ETCD_MISSPELT=1 --seed 1 --report-dir crash",
             code: 1,
             expected: &[
                 File("crash/verdict.json", "ETCD_MISSPELT, because etcd 3."),
