@@ -29,6 +29,7 @@ pub mod sabotage;
 mod show;
 pub mod stored_log;
 pub mod target;
+mod to_wire;
 mod transcript;
 pub mod verdict;
 mod workload;

@@ -130,51 +130,43 @@ pub(super) fn wrong_refusal(
     Some(format!("refused {} with \"{error}\", although {why}", describe(request)))
 }
 
+/// A refused change, and the members that its receiver had just listed.
 #[cfg(madsim)]
-pub(crate) use refusals::check_refusal;
+pub(crate) struct Refusal {
+    request: Request,
+    members: Vec<Listed>,
+}
 
 #[cfg(madsim)]
-mod refusals {
-    use mettle_observe::model::Impairment;
-    use mettle_scenarios::checks;
-    use mettle_scenarios::time::SECOND;
-    use mettle_world::member::Member;
-
-    use super::super::{AdminHistory, Ending};
-    use crate::action::operator::change::is_on;
-    use crate::context::RunContext;
-
-    /// etcd counts a peer after five seconds of connection. The rest is the time to start and to connect.
-    const STABLE_NS: u64 = 9 * SECOND;
-
-    /// Checks the refusal of the change that was sent to `at` at `call_ns`, right after a linearizable `MemberList`.
-    pub(crate) fn check_refusal(run: &RunContext, at: Member, call_ns: u64, error: &str) {
-        let (model, history) = (run.model(), AdminHistory::of(run.model()));
+impl Refusal {
+    /// Finds the change that was sent to `at` right after a linearizable `MemberList`, unless another change may have
+    /// overlapped it. `time` is from its call until now.
+    pub(crate) fn find(
+        model: &mettle_observe::model::Model,
+        at: mettle_world::member::Member,
+        time: std::ops::Range<u64>,
+    ) -> Option<Refusal> {
+        let history = super::AdminHistory::of(model);
         let calls = history.calls();
         let refused = calls.0.iter().rfind(|it| {
-            (it.at, it.call_ns) == (at, call_ns) && matches!(it.ending, Ending::Refused)
-        });
-        let list = calls
-            .lists()
-            .rfind(|it| it.at == at && it.return_ns == call_ns && Some(it.epoch) == model.epoch());
-        let Some((refused, list)) = refused.zip(list) else { return };
-        let since_ns = call_ns.saturating_sub(STABLE_NS);
-        let is_stable = |it: Member| {
-            run.cluster.up_since(it).is_some_and(|ns| ns <= since_ns)
-                && !model.is_impaired(it, &[Impairment::Targeted, Impairment::Displaced], since_ns)
-        };
-        if calls.changes(list.call_ns..=run.now_ns()) > 0 || !is_stable(at) {
-            return;
-        }
-        let stable = Member::all(run.spec.members).filter(|it| is_stable(*it));
-        let connected = stable
-            .filter(|it| super::voters(&list.reply.members).any(|voter| is_on(voter, *it)))
-            .count();
-        let wrong = super::wrong_refusal(&refused.request, error, &list.reply.members, connected);
-        run.verify(
-            checks::ADMIN_RESULT,
-            wrong.is_none(),
-            format!("{at} {}", wrong.unwrap_or_default()),
-        );
+            (it.at, it.call_ns) == (at, time.start) && matches!(it.ending, super::Ending::Refused)
+        })?;
+        let list = calls.lists().rfind(|it| {
+            it.at == at && it.return_ns == time.start && Some(it.epoch) == model.epoch()
+        })?;
+        (calls.changes(list.call_ns..=time.end) == 0).then(|| Refusal {
+            request: refused.request.clone(),
+            members: list.reply.members.clone(),
+        })
+    }
+
+    /// Returns why `error` is wrong, given the voters that the receiver has long been connected to.
+    pub(crate) fn why_wrong(
+        &self,
+        error: &str,
+        is_connected: impl Fn(&Listed) -> bool,
+    ) -> Option<String> {
+        let connected = voters(&self.members).filter(|it| is_connected(it)).count();
+        wrong_refusal(&self.request, error, &self.members, connected)
     }
 }

@@ -20,9 +20,8 @@ use mettle_platform::transport::never_sent;
 use mettle_world::member::Member;
 use tonic::Status;
 
-use crate::client::recorder::Breach;
-use crate::context::RunContext;
 use crate::excuse::Versions;
+use crate::target::Capabilities;
 
 /// Errors after which a change has certainly not been made.
 const REFUSALS: [&str; 8] = [
@@ -146,10 +145,10 @@ impl Calls {
 }
 
 /// One evaluation of a check, with the reason if it failed.
-struct Case {
-    check: &'static str,
-    at_ns: u64,
-    failure: Option<String>,
+pub(crate) struct Case {
+    pub(crate) check: &'static str,
+    pub(crate) at_ns: u64,
+    pub(crate) failure: Option<String>,
 }
 
 #[derive(Default)]
@@ -212,25 +211,13 @@ impl Pending {
     }
 }
 
-/// Checks the calls of a run that has ended, and reports the first violation of each check.
-pub(crate) fn check(run: &RunContext, records: &[Record]) {
-    let (history, server) = (AdminHistory::of(run.model()), run.capabilities());
+/// Checks the calls of a run that has ended. Returns the cases in the order of their times.
+pub(crate) fn check(model: &Model, server: &Capabilities, records: &[Record]) -> Vec<Case> {
+    let history = AdminHistory::of(model);
     let calls = history.calls();
     let mut cases = lists::check(&calls, server.promotes_learners);
     cases.extend(changes::check_accepted(&calls));
-    cases.extend(alarms::check(
-        &calls,
-        records,
-        &run.model().epochs(),
-        server.rejects_nested_writes,
-    ));
+    cases.extend(alarms::check(&calls, records, &model.epochs(), server.rejects_nested_writes));
     cases.sort_by_key(|it| it.at_ns);
-    let mut reported = Vec::new();
-    for Case { check: rule, at_ns, failure } in cases {
-        run.count_case(rule);
-        if let Some(reason) = failure.filter(|_| !reported.contains(&rule)) {
-            reported.push(rule);
-            run.recorder.broken(Breach { rule, reason, at_ns });
-        }
-    }
+    cases
 }

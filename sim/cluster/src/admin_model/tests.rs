@@ -1,3 +1,5 @@
+//! Tests of the model of membership and alarms.
+
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_checker::context::Epoch;
 use mettle_checker::history::{self, PutRequest, PutResponse, Response};

@@ -39,7 +39,6 @@ mod slow_reader;
 pub(crate) mod snapshot;
 #[cfg(test)]
 mod tests;
-pub(crate) mod to_wire;
 mod transport;
 #[cfg(madsim)]
 mod unrecorded;
@@ -68,7 +67,6 @@ pub(crate) use self::{
     raw::watch_request,
     relay::RELAY,
     slow_reader::Reading,
-    to_wire::range as range_to_wire,
 };
 #[cfg(madsim)]
 pub use self::{
@@ -79,6 +77,7 @@ pub use self::{
 use crate::client::recorder::{CallResult, Count};
 use crate::generator::{CallTimeout, RangeRpc};
 use crate::target::Capabilities;
+use crate::to_wire;
 use crate::transcript::Connection;
 pub use called::Called;
 pub use connection::notices_silence_ns;

@@ -20,9 +20,10 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 
-use super::{Client, failure, from_wire, lease, to_wire};
+use super::{Client, failure, from_wire, lease};
 use crate::client::recorder::{CallResult, Values};
 use crate::generator::build;
+use crate::to_wire;
 
 pub(crate) const RELAY: ClientNumber = ClientNumber::auxiliary(50);
 const DEADLINE_NS: u64 = 3_000_000_000;

@@ -17,8 +17,9 @@ use tonic::{Status, Streaming};
 
 use super::credentials::Presented;
 use super::watch_progress::{StreamWatchers, WatchOver, WatcherProgress};
-use super::{Client, error_answer, from_wire, to_wire, with_leader};
+use super::{Client, error_answer, from_wire, with_leader};
 use crate::client::recorder::{Breach, Count, WatchStream};
+use crate::to_wire;
 
 /// The parameters of one watch stream.
 #[derive(Clone, Debug)]

@@ -1,6 +1,8 @@
 //! Collects the parts of an outcome that simulated members and real processes have in common.
 
-use crate::admin_model;
+use mettle_checker::history::Record;
+
+use crate::admin_model::{self, Case};
 use crate::client::recorder::Breach;
 use crate::context::RunContext;
 use crate::context::fault_counters;
@@ -15,7 +17,7 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
         fault_counters::of(&spec.actions, &|id| environment.net.effect(id), &environment.disk);
     outcome.operations = recorder.operations();
     outcome.records = recorder.take();
-    admin_model::check(run, &outcome.records);
+    check_administration(run, &outcome.records);
     outcome.examined.extend(recorder.take_cases());
     for Breach { rule, reason, at_ns } in recorder.take_breaches() {
         outcome.violations.push(Violation { rule, reason, at_ns });
@@ -24,4 +26,18 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
     outcome.calls = recorder.calls();
     outcome.access = recorder.access(std::mem::take);
     with_sent(ledger.model(), |it| *it = recorder.wire_forms(std::mem::take));
+}
+
+/// Reports the first violation of each check of membership and alarms.
+fn check_administration(run: &RunContext, records: &[Record]) {
+    let mut reported = Vec::new();
+    for Case { check: rule, at_ns, failure } in
+        admin_model::check(run.model(), &run.capabilities(), records)
+    {
+        run.count_case(rule);
+        if let Some(reason) = failure.filter(|_| !reported.contains(&rule)) {
+            reported.push(rule);
+            run.recorder.broken(Breach { rule, reason, at_ns });
+        }
+    }
 }

@@ -14,6 +14,8 @@
 
 pub mod child;
 mod collect;
+#[cfg(madsim)]
+mod divergence;
 #[cfg(not(madsim))]
 mod endpoints;
 #[cfg(madsim)]
@@ -29,6 +31,8 @@ mod rpc_listing;
 mod status_poller;
 #[cfg(madsim)]
 mod thread;
+#[cfg(madsim)]
+mod wal_checks;
 
 use std::sync::Arc;
 

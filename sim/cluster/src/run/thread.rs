@@ -21,6 +21,7 @@ use rand::RngCore;
 use super::{
     Options, Subject, collect, inspect, isolated_leader, replicas, rpc_listing, status_poller,
 };
+use super::{divergence, wal_checks};
 use crate::client::recorder::Recorder;
 use crate::context::RunContext;
 use crate::context::ledger::FaultLedger;
@@ -30,7 +31,6 @@ use crate::members::Cluster;
 use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember};
 use crate::phase::{self, Stage};
 use crate::sabotage::leak;
-use crate::stored_log::{StoredLogs, divergence};
 use crate::target::{ToolRun, Tools};
 use crate::{action, workload};
 
@@ -155,7 +155,7 @@ fn start(spec: Arc<RunSpec>, options: Options, workload_recorder: WorkloadRecord
 
 async fn stages(run: RunContext, collected: &Collected) {
     rpc_listing::install(&run.recorder, &run.environment.trace);
-    StoredLogs::install(&run);
+    wal_checks::install(&run);
     drop(collected.run.set(run.clone()));
     let node = Handle::current().create_node().name("clients").build();
     let housekeeping = tokio::spawn(housekeeping(run.clone()));
@@ -303,7 +303,7 @@ fn outcome(spec: &RunSpec, collected: &Collected, trace: &Trace) -> Outcome {
         (outcome.timeline.leaders, outcome.violations) = rules.take();
         action::collect(run, &mut outcome);
         run.ledger.filled(disks, spec.members, &outcome.timeline.leaders);
-        outcome.examined.extend(StoredLogs::of(run.model()).finish(run).counts());
+        outcome.examined.extend(wal_checks::finish(run).counts());
         collect::recordings(run, &mut outcome);
         workload::collect(run, &mut outcome);
         outcome.consequences.extend(run.ledger.take_counters());

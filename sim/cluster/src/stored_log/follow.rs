@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use mettle_checker::display;
-use mettle_checker::history::{Outcome, Record, RpcError};
+use mettle_checker::history::Record;
 use mettle_observe::model::{Impairment, Model};
 use mettle_scenarios::checks::{self, Cases};
 use mettle_world::disk::{DurableView, FileId};
@@ -15,8 +15,6 @@ use mettle_world::member::Member;
 use super::cluster::ClusterLogs;
 use super::member::MemberLog;
 use super::{Files, NewDecoder, WalDecoder, WalRecord, Write};
-use crate::client::recorder::{Breach, CallResult};
-use crate::context::RunContext;
 
 /// The checks of a run's WALs. They do nothing unless its target has a decoder.
 #[derive(Default)]
@@ -32,8 +30,8 @@ struct Follower {
     /// Each member's decoder, and when it last found its WAL whole (ns).
     decoders: BTreeMap<Member, (Box<dyn WalDecoder>, u64)>,
     cases: Cases,
-    /// The first violation of each check. Later ones usually follow from it.
-    breaches: Vec<Breach>,
+    /// The first violation of each check, with its time (ns). Later ones usually follow from it.
+    violations: Vec<(&'static str, String, u64)>,
     /// Whether the checks have covered the whole run so far.
     is_complete: bool,
 }
@@ -54,24 +52,18 @@ impl StoredLogs {
     }
 
     /// Begins to follow the run. No member may have run yet.
-    pub(crate) fn install(run: &RunContext) {
-        let Some(new_decoder) = run.target.wal_decoder() else { return };
-        let (logs, decoders, cases, breaches) = Default::default();
-        let (environment, model) = (run.environment.clone(), run.model().clone());
-        let stored = StoredLogs::of(&model);
-        *stored.0.lock().expect("no holder panics") = Some(Follower {
+    pub(crate) fn install(environment: Environment, model: Model, new_decoder: NewDecoder) {
+        let (logs, decoders, cases, violations) = Default::default();
+        *StoredLogs::of(&model).0.lock().expect("no holder panics") = Some(Follower {
             environment,
-            model,
+            model: model.clone(),
             new_decoder,
             epoch: Some(0),
             logs,
             decoders,
             cases,
-            breaches,
+            violations,
             is_complete: true,
-        });
-        run.recorder.on_success(move |record| {
-            stored.with(|it| it.acknowledged(record)).unwrap_or_default()
         });
     }
 
@@ -82,8 +74,8 @@ impl StoredLogs {
         let result = follower.applies().then(|| work(follower));
         let at_ns = follower.environment.now_ns();
         for (rule, reason) in std::mem::take(&mut follower.logs.violations) {
-            if follower.breaches.iter().all(|it| it.rule != rule) {
-                follower.breaches.push(Breach { rule, reason, at_ns });
+            if follower.violations.iter().all(|it| it.0 != rule) {
+                follower.violations.push((rule, reason, at_ns));
             }
         }
         result
@@ -99,23 +91,44 @@ impl StoredLogs {
         self.with(|it| it.reread(member));
     }
 
+    /// Reports a call that has succeeded.
+    pub(crate) fn acknowledged(&self, record: &Record) {
+        self.with(|it| it.acknowledged(record));
+    }
+
     /// Describes the first entry that may have changed `key` in `revision` or later.
-    pub(super) fn first_change(&self, key: &[u8], revision: i64) -> Option<String> {
+    pub(crate) fn first_change(&self, key: &[u8], revision: i64) -> Option<String> {
         self.with(|it| it.logs.first_change(key, revision).map(ToString::to_string))?
     }
 
-    /// Passes the results to the run's recorder, and fails the calls of unknown outcome that no log holds.
-    pub(crate) fn finish(&self, run: &RunContext) -> Cases {
+    /// Stops following the run.
+    pub(crate) fn finish(&self) -> Option<Findings> {
         self.with(Follower::read_all);
-        let Some(mut follower) = self.0.lock().expect("no holder panics").take() else {
-            return Cases::default();
-        };
-        if follower.is_complete && follower.breaches.is_empty() {
-            follower.decide_outcomes(run);
-        }
-        follower.end_epoch();
-        follower.breaches.into_iter().for_each(|it| run.recorder.broken(it));
-        follower.cases
+        let mut follower = self.0.lock().expect("no holder panics").take()?;
+        let cases = std::mem::take(&mut follower.logs.cases);
+        cases.counts().for_each(|(check, count)| follower.cases.add(check, count));
+        let Follower { cases, violations, logs, is_complete, .. } = follower;
+        let logs = (is_complete && violations.is_empty()).then_some(logs);
+        Some(Findings { cases, violations, logs })
+    }
+}
+
+/// What the WALs of a whole run have shown.
+pub(crate) struct Findings {
+    pub(crate) cases: Cases,
+    /// The check, the reason and the time (ns) of each violation.
+    pub(crate) violations: Vec<(&'static str, String, u64)>,
+    /// `None` unless they cover the whole run, and are sound.
+    logs: Option<ClusterLogs>,
+}
+
+impl Findings {
+    /// Returns whether no WAL has ever held the request of an unacknowledged write.
+    pub(crate) fn lacks(&self, record: &Record) -> bool {
+        let logs = self.logs.as_ref();
+        logs.is_some_and(|logs| {
+            Write::of(record).is_some_and(|it| logs.has_no_further_entry(it.hash()))
+        })
     }
 }
 
@@ -236,25 +249,5 @@ impl Follower {
         self.logs.verify(checks::COMMITTED_DURABLE, failure);
         let header = record.response.as_ref().and_then(|it| it.header());
         self.logs.acknowledge(hash, header.map(|it| it.revision));
-    }
-
-    /// A write that took effect was durable. So one that no WAL has ever held has failed.
-    fn decide_outcomes(&self, run: &RunContext) {
-        let calls = run.recorder.calls();
-        let is_absent = |it: &Record| {
-            it.outcome == Outcome::Unknown
-                && it.member > 0
-                && calls.get(&it.id).is_some_and(|call| call.ended_ns > it.call_ns)
-                && Write::of(it).is_some_and(|write| self.logs.has_no_further_entry(write.hash()))
-        };
-        let absent = run.recorder.find_ids(is_absent);
-        let error = RpcError {
-            code: "Unavailable".into(),
-            message: "no response, and no WAL holds the request".into(),
-        };
-        for id in &absent {
-            run.recorder.ended(*id, calls[id].ended_ns, &CallResult::NeverSent(error.clone()));
-        }
-        self.model.count_seen("writes decided by the WALs".to_owned(), absent.len() as u64);
     }
 }

@@ -6,8 +6,6 @@
 
 mod cluster;
 #[cfg(madsim)]
-pub(crate) mod divergence;
-#[cfg(madsim)]
 mod follow;
 mod member;
 #[cfg(test)]
@@ -19,6 +17,8 @@ use std::ops::Range;
 #[cfg(madsim)]
 pub use follow::StoredLogs;
 pub use write::Write;
+#[cfg(madsim)]
+pub(crate) use write::shown;
 
 /// Creates a decoder that has read nothing.
 pub type NewDecoder = fn() -> Box<dyn WalDecoder>;

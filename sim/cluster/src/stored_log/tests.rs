@@ -1,3 +1,5 @@
+//! Tests of the checks of the WALs.
+
 use mettle_api::etcdserverpb::PutRequest;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;

@@ -7,7 +7,7 @@ use mettle_api::etcdserverpb::request_op::Request as Op;
 use mettle_checker::history::{Record, Request, RequestOp, Response};
 use twox_hash::XxHash3_128;
 
-use crate::client::to_wire;
+use crate::to_wire;
 
 const KEY_BYTES_SHOWN: usize = 40;
 
@@ -83,7 +83,7 @@ fn may_change(txn: &pb::TxnRequest, key: &[u8]) -> bool {
     })
 }
 
-pub(super) fn shown(key: &[u8]) -> String {
+pub(crate) fn shown(key: &[u8]) -> String {
     let more = if key.len() > KEY_BYTES_SHOWN { "…" } else { "" };
     format!("{}{more}", key[..key.len().min(KEY_BYTES_SHOWN)].escape_ascii())
 }

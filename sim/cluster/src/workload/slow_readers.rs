@@ -14,9 +14,10 @@ use mettle_world::stream::Stream;
 
 use super::Workload;
 use super::choices::{endpoint, episodes};
-use crate::client::{Client, Reading, range_to_wire, snapshot};
+use crate::client::{Client, Reading, snapshot};
 use crate::context::RunContext;
 use crate::generator::NO_SUCH_LEASE;
+use crate::to_wire;
 
 pub(super) const WORKLOAD: Workload = Workload {
     is_requested: |run| run.spec.edge_cases,
@@ -87,7 +88,7 @@ async fn range(
 ) -> Compared {
     let limit = if stream.below(3) == 0 { stream.between(2, 20) as i64 } else { 0 };
     let request = RangeRequest { limit, ..snapshot::all_keys() };
-    let sent = [range_to_wire(&request)];
+    let sent = [to_wire::range(&request)];
     let chunks = if stream.below(2) == 0 {
         client.read_slowly("KV/Range", &sent, reading).await?
     } else {

@@ -12,7 +12,7 @@ use tonic::Status;
 
 use super::Operator;
 use super::change::{Accepted, Change, is_on};
-use crate::admin_model::changes::check_refusal;
+use super::refusal::check_refusal;
 use crate::show::Show as _;
 
 /// Errors that guarantee that a change was not applied. The first is not caused by the request itself.

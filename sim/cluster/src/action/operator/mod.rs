@@ -24,6 +24,8 @@ pub(crate) mod oracle;
 #[cfg(madsim)]
 mod promotion;
 #[cfg(madsim)]
+mod refusal;
+#[cfg(madsim)]
 mod replace_member;
 #[cfg(madsim)]
 mod snapshot_restore;

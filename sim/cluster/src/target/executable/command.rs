@@ -29,8 +29,12 @@ pub(super) fn proxy(chosen: &Programs, spec: &RunSpec, root_password: Option<Str
     let url = |member| if has_tls { tls_url(member) } else { client_url(member, 1) };
     let endpoints = Member::all(spec.members).map(url).collect::<Vec<_>>().join(",");
     let address = format!("{}:{CLIENT_PORT}", Host::Client(ClientNumber::PROXY).ip());
+    // etcd's proxy dials itself at this URL, and exits if that fails.
+    let own_url =
+        chosen.release(&chosen.server[0]).map(|_| format!("--advertise-client-url={address}"));
     let command = base(&chosen.server[0])
         .args(["grpc-proxy", "start", "--endpoints", &endpoints, "--listen-addr", &address])
+        .args(own_url)
         .args(has_tls.then_some("--insecure-skip-tls-verify"));
     match root_password {
         Some(password) => command.env("METTLE_CACHE_USER", &format!("root:{password}")),

@@ -72,7 +72,7 @@ pub(crate) fn txn(request: &TxnRequest) -> pb::TxnRequest {
 /// Leaves out the operands of comparisons that the server must assume anyway.
 ///
 /// Returns whether there was one.
-pub(super) fn omit_zero_operands(txn: &mut pb::TxnRequest) -> bool {
+pub(crate) fn omit_zero_operands(txn: &mut pb::TxnRequest) -> bool {
     use pb::compare::TargetUnion::{CreateRevision, Lease, ModRevision, Value, Version};
     for compare in &mut txn.compare {
         compare.target_union.take_if(|operand| match operand {
@@ -124,7 +124,7 @@ pub(crate) fn compact(request: &CompactRequest) -> pb::CompactionRequest {
     pb::CompactionRequest { revision: request.revision, physical: request.physical }
 }
 
-pub(super) fn watch_create(request: &WatchCreateRequest) -> pb::WatchRequest {
+pub(crate) fn watch_create(request: &WatchCreateRequest) -> pb::WatchRequest {
     use pb::watch_create_request::FilterType;
     let filter = |filter: &WatchFilter| match filter {
         WatchFilter::NoPut => FilterType::Noput.into(),
@@ -143,12 +143,12 @@ pub(super) fn watch_create(request: &WatchCreateRequest) -> pb::WatchRequest {
     watch(pb::watch_request::RequestUnion::CreateRequest(create))
 }
 
-pub(super) fn watch_cancel(watch_id: i64) -> pb::WatchRequest {
+pub(crate) fn watch_cancel(watch_id: i64) -> pb::WatchRequest {
     let cancel = pb::WatchCancelRequest { watch_id };
     watch(pb::watch_request::RequestUnion::CancelRequest(cancel))
 }
 
-pub(super) fn watch_progress() -> pb::WatchRequest {
+pub(crate) fn watch_progress() -> pb::WatchRequest {
     watch(pb::watch_request::RequestUnion::ProgressRequest(pb::WatchProgressRequest {}))
 }
 

@@ -6,13 +6,12 @@ use mettle_scenarios::time::SECOND;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 
-use super::StoredLogs;
-use super::write::shown;
 use crate::client::Client;
 use crate::client::snapshot::all_keys;
 use crate::context::RunContext;
+use crate::stored_log::{StoredLogs, shown};
 
-pub(crate) async fn locate(run: RunContext) {
+pub(super) async fn locate(run: RunContext) {
     let members = run.model().serving();
     if run.target.wal_decoder().is_none() || run.model().open_epoch().is_none() {
         return;
