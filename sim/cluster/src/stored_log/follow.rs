@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex};
 
 use mettle_checker::display;
-use mettle_checker::history::Record;
+use mettle_checker::history::{Record, Response};
 use mettle_observe::model::{Impairment, Model};
 use mettle_scenarios::checks::{self, Cases};
 use mettle_world::disk::{DurableView, FileId};
@@ -105,8 +105,9 @@ impl StoredLogs {
     pub(crate) fn finish(&self) -> Option<Findings> {
         self.with(Follower::read_all);
         let mut follower = self.0.lock().expect("no holder panics").take()?;
-        let cases = std::mem::take(&mut follower.logs.cases);
-        cases.counts().for_each(|(check, count)| follower.cases.add(check, count));
+        for (check, count) in follower.logs.cases.counts() {
+            follower.cases.add(check, count);
+        }
         let Follower { cases, violations, logs, is_complete, .. } = follower;
         let logs = (is_complete && violations.is_empty()).then_some(logs);
         Some(Findings { cases, violations, logs })
@@ -181,7 +182,9 @@ impl Follower {
         match self.environment.disk.view_durable(member, |files| decoder.read(&files)) {
             Some(records) => {
                 *whole_ns = now_ns;
-                records.into_iter().for_each(|it| self.logs.append(member, it));
+                for record in records {
+                    self.logs.append(member, record);
+                }
             }
             None => self.start_over(member),
         }
@@ -206,7 +209,9 @@ impl Follower {
     fn start_over(&mut self, member: Member) {
         use Impairment::{ChangingMembership, Displaced, Maintained};
         let ((decoder, records), mut left) = (self.decode(member), MemberLog::default());
-        records.iter().for_each(|it| left.apply(it));
+        for record in &records {
+            left.apply(record);
+        }
         let old = self.logs.members.remove(&member).unwrap_or_default();
         let whole_ns =
             self.decoders.insert(member, (decoder, self.environment.now_ns())).map_or(0, |it| it.1);
@@ -224,7 +229,9 @@ impl Follower {
             );
             self.logs.verify(checks::RECOVERY_WHOLE, Some(reason));
         }
-        records.into_iter().for_each(|it| self.logs.append(member, it));
+        for record in records {
+            self.logs.append(member, record);
+        }
     }
 
     fn acknowledged(&mut self, record: &Record) {
@@ -247,7 +254,7 @@ impl Follower {
             )
         });
         self.logs.verify(checks::COMMITTED_DURABLE, failure);
-        let header = record.response.as_ref().and_then(|it| it.header());
+        let header = record.response.as_ref().and_then(Response::header);
         self.logs.acknowledge(hash, header.map(|it| it.revision));
     }
 }

@@ -30,7 +30,9 @@ async fn freeze(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
     }
     let from_ns = run.now_ns();
     run.sleep_until(from_ns + planned.duration_ns).await;
-    group.iter().for_each(|it| note_stall(run, *it, from_ns));
+    for member in group {
+        note_stall(run, *member, from_ns);
+    }
 }
 
 /// Makes the verdict say so if a member has stopped answering since one of its threads was frozen at `from_ns`.

@@ -271,9 +271,9 @@ impl State {
         let mut is_installing = self.chosen.strict_posix && release.is_some() && !has_wal;
         let command = command::member(self.chosen, program, boot)?
             .on_line(move |line| {
-                settings::ignored(line, release, &spec)
-                    .into_iter()
-                    .for_each(|it| model.not_checked_for(u64::MAX - 1, it));
+                if let Some(setting) = settings::ignored(line, release, &spec) {
+                    model.not_checked_for(u64::MAX - 1, setting);
+                }
                 log(line);
             })
             .on_event(move |event| {
@@ -284,7 +284,9 @@ impl State {
                 {
                     self.sync_machine(member);
                 }
-                probe_of(event).into_iter().for_each(|it| self.observer.probe(it));
+                if let Some(probe) = probe_of(event) {
+                    self.observer.probe(probe);
+                }
             });
         let mut process = self.machines.spawn(Host::Member(member), command, sleep_until)?;
         if let Some(functions) = self.functions.get(program) {
