@@ -21,7 +21,7 @@ pub(super) fn reserved_ids<'a>(
                 let ids = reserved.entry(on.stream).or_default();
                 if keeps_id(response) {
                     ids.insert(response.watch_id, record.id);
-                } else if response.created && !response.canceled {
+                } else if response.created != response.canceled {
                     ids.remove(&response.watch_id);
                 }
             }

@@ -1,6 +1,6 @@
 //! Demultiplexes watch streams: matches create requests to their responses and assigns later responses to watchers.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::display;
 use crate::history::{
@@ -144,6 +144,8 @@ struct Stream<'a> {
     live: BTreeMap<i64, usize>,
     /// The ids of canceled watchers, with the response that canceled each.
     canceled: BTreeMap<i64, &'a Record>,
+    /// The ids of the watchers whose cancel request has no confirmation yet.
+    canceling: BTreeSet<i64>,
     /// The cancel requests that followed a pending create request, by watch id and the number of earlier creates.
     early: BTreeMap<(i64, usize), &'a Record>,
     /// The number of create requests that were answered.
@@ -191,6 +193,7 @@ pub fn streams_of<'a>(
             }
             (Request::WatchCancel(request), _) => {
                 let stream = open.entry(request.stream).or_default();
+                stream.canceling.insert(request.watch_id);
                 if let Some(&watcher) = stream.live.get(&request.watch_id) {
                     all.watchers[watcher].cancel.get_or_insert(record);
                 }
@@ -260,9 +263,18 @@ impl<'a> Streams<'a> {
             }
             return;
         }
+        let is_confirmation =
+            response.canceled && !keeps_id(response) && stream.canceling.remove(&response.watch_id);
         let Some(&watcher) = stream.live.get(&response.watch_id) else {
             let id = response.watch_id;
             if let Some(end) = stream.canceled.get(&id).copied() {
+                // The request to cancel frees a reserved id, and etcd confirms that too.
+                if is_confirmation
+                    && matches!(&end.response, Some(Response::Watch(it)) if keeps_id(it))
+                {
+                    stream.canceled.insert(id, arrival.record);
+                    return;
+                }
                 let gap = display::since(arrival.record, end);
                 let what = format!("received a response for watcher {id} {gap} its cancellation");
                 return self.wrong(CANCELED, what, &[arrival.record, end]);
@@ -358,5 +370,46 @@ impl<'a> Streams<'a> {
             evidence: records.iter().map(|record| record.id).collect(),
             revision: None,
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::{Limits, read_stream};
+
+    /// Returns the number of violations on a stream with one watcher, after these requests and responses.
+    fn violations(steps: &[&str]) -> usize {
+        let steps = ["create", r#""created":true"#].iter().chain(steps);
+        let record = |(at, step): (usize, &&str)| {
+            let (op, request, response) = match *step {
+                "create" => ("watch_create", r#","key":"a""#, "null".to_owned()),
+                "cancel" => ("watch_cancel", r#","watch_id":0"#, "null".to_owned()),
+                fields => (
+                    "watch_response",
+                    "",
+                    format!(r#"{{"header":{{"revision":9}},"watch_id":0,{fields}}}"#),
+                ),
+            };
+            format!(
+                r#"{{"id":{at},"process":1,"member":1,"op":"{op}","call_ns":{at},"return_ns":{at},"outcome":"ok","#
+            ) + &format!(r#""request":{{"stream":1{request}}},"response":{response}}}"#)
+                + "\n"
+        };
+        let lines: String = steps.enumerate().map(record).collect();
+        let text = format!("{{\"version\":1}}\n{lines}");
+        let (history, _) = read_stream("test".into(), text.as_bytes(), Limits::default()).unwrap();
+        streams(&history.records).wrong.len()
+    }
+
+    #[test]
+    fn a_requested_cancellation_is_confirmed_once_even_after_a_compaction() {
+        let (compacted, confirmed) =
+            (r#""canceled":true,"compact_revision":5"#, r#""canceled":true"#);
+        assert_eq!(violations(&["cancel", compacted, confirmed]), 0);
+        assert_eq!(violations(&[compacted, "cancel", confirmed]), 0);
+        assert_eq!(violations(&[compacted, confirmed]), 1);
+        assert_eq!(violations(&["cancel", compacted, confirmed, confirmed]), 1);
+        assert_eq!(violations(&["cancel", confirmed, "cancel", confirmed]), 1);
     }
 }
