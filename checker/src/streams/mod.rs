@@ -345,6 +345,10 @@ impl<'a> Streams<'a> {
             over_ns: None,
             arrivals: Vec::new(),
         };
+        // A cancel request that preceded the create request was for another watcher, or for none.
+        if watcher.cancel.is_none() {
+            stream.canceling.remove(&response.watch_id);
+        }
         if response.canceled {
             watcher.over_ns = Some(arrival.record.call_ns);
             watcher.arrivals.push(arrival);
@@ -380,7 +384,11 @@ mod tests {
 
     /// Returns the number of violations on a stream with one watcher, after these requests and responses.
     fn violations(steps: &[&str]) -> usize {
-        let steps = ["create", r#""created":true"#].iter().chain(steps);
+        violations_after(&[], steps)
+    }
+
+    fn violations_after(before: &[&str], steps: &[&str]) -> usize {
+        let steps = before.iter().chain(&["create", r#""created":true"#]).chain(steps);
         let record = |(at, step): (usize, &&str)| {
             let (op, request, response) = match *step {
                 "create" => ("watch_create", r#","key":"a""#, "null".to_owned()),
@@ -411,5 +419,6 @@ mod tests {
         assert_eq!(violations(&[compacted, confirmed]), 1);
         assert_eq!(violations(&["cancel", compacted, confirmed, confirmed]), 1);
         assert_eq!(violations(&["cancel", confirmed, "cancel", confirmed]), 1);
+        assert_eq!(violations_after(&["cancel"], &[compacted, confirmed]), 1);
     }
 }
