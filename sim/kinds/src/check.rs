@@ -10,8 +10,9 @@
 /// ```
 #[macro_export]
 macro_rules! declare_checks {
-    ($(#[doc = $meaning:literal] $name:ident: $id:literal, $anomaly:ident, $rule:literal;)*) => {$(
-        const $name: &str = $rule;
+    ($(#[doc = $meaning:literal] $vis:vis $name:ident: $id:literal, $anomaly:ident, $rule:literal;)*) => {$(
+        #[doc = $meaning]
+        $vis const $name: &str = $rule;
 
         $crate::submit!($crate::check::Declaration {
             id: $id,

@@ -49,6 +49,7 @@ pub struct Place {
 }
 
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub enum WalRecord {
     /// The id of the member that owns the WAL.
     Identity(u64),
@@ -80,6 +81,7 @@ pub struct Entry {
 }
 
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub enum Content {
     Write(Write),
     /// Adds or promotes the member with this id.

@@ -13,6 +13,7 @@ const KEY_BYTES_SHOWN: usize = 40;
 
 /// A request that goes through the log. The tags are those of etcd's `InternalRaftRequest`.
 #[derive(Clone, PartialEq, prost::Oneof)]
+#[non_exhaustive]
 pub enum Write {
     #[prost(message, tag = "4")]
     Put(pb::PutRequest),

@@ -7,8 +7,7 @@ use mettle_checker::history::{
     Blob, EventType, KeyValue, RangeRequest, RangeResponse, Request, Response, WatchCreateRequest,
     WatchResponse,
 };
-use mettle_kinds::declare_checks;
-use mettle_kinds::kubernetes::{PACE, PAGE};
+use mettle_kinds::kubernetes::{CACHE, PACE, PAGE, PROGRESS};
 use mettle_observe::model::Impairment;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 use mettle_world::member::Member;
@@ -18,13 +17,6 @@ use super::{ApiServer, PODS};
 use crate::client::{Client, Tap, WatchOver, WatchSession};
 use crate::context::ledger::Effect;
 use crate::generator::build;
-
-declare_checks! {
-    /// A cache that a paged list and a watch have filled equals the store at the cache's revision.
-    CACHE: "kubernetes.cache", StaleRead, "a watch cache equals the store";
-    /// Without faults, progress requests bring a cache to the revision of a linearizable read within 3 s.
-    PROGRESS: "kubernetes.progress", Unavailability, "progress requests refresh a watch cache";
-}
 
 /// How often Kubernetes requests progress while a read waits for the cache, and for how long.
 const PROGRESS_EVERY_NS: u64 = 100 * MILLISECOND;
