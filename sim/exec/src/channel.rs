@@ -1,20 +1,16 @@
 //! An extra system call, by which a program that knows of the simulator talks to the caller.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 
-use mettle_kernel::process::ThreadId;
 use mettle_kernel::signal::Action;
 use mettle_kernel::{Call, Outcome};
-use mettle_ptrace::{Clock, Guest, Handler, SignalInfo, Stop};
+use mettle_ptrace::{Clock, Guest, Handler, SignalInfo, Stop, ThreadId};
 
 pub(crate) struct Channel {
     pub(crate) number: i64,
     /// The signal whose handler describes a thread.
     pub(crate) signal: i32,
     pub(crate) receive: Box<dyn FnMut(Call) -> Outcome>,
-    /// The registers of each thread that has not ended.
-    pub(crate) threads: BTreeMap<ThreadId, mettle_ptrace::ThreadId>,
 }
 
 impl Channel {
@@ -22,10 +18,9 @@ impl Channel {
     pub(crate) fn inspect(
         &mut self,
         guest: &RefCell<Guest>,
-        thread: ThreadId,
+        registers: ThreadId,
         action: Action,
     ) -> Option<()> {
-        let registers = *self.threads.get(&thread)?;
         let handler =
             Handler::new(action.handler.size() as u64, action.restorer.size() as u64, false);
         let info = SignalInfo::new(self.signal, libc::SI_USER, 0);

@@ -1,13 +1,20 @@
 //! Describes a program to start.
 
-use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use mettle_kernel::{Call, Event, Outcome};
+use mettle_kernel::{Call, Event, Notice, Outcome};
 use mettle_ptrace::Program;
 
 use crate::channel::Channel;
+use crate::view::Supplies;
+
+/// How a run goes on where the simulation is incomplete.
+#[derive(Default)]
+pub(crate) struct Tolerance {
+    pub(crate) survives_escapes: bool,
+    pub(crate) delays: Vec<[u64; 2]>,
+}
 
 /// An executable, with everything that it finds on its machine.
 ///
@@ -15,24 +22,50 @@ use crate::channel::Channel;
 #[must_use]
 pub struct Command {
     pub(crate) program: Program,
-    pub(crate) files: BTreeMap<String, Bytes>,
-    pub(crate) libraries: Vec<PathBuf>,
+    /// Where the simulated machine has the program, if that is not the usual place.
+    pub(crate) path: Option<String>,
+    /// Whether the program is among the files of the simulated machine, and not a real path.
+    pub(crate) is_inside: bool,
+    pub(crate) supplies: Supplies,
+    pub(crate) reads_requests: bool,
+    pub(crate) tolerance: Tolerance,
+    pub(crate) on_notice: Box<dyn FnMut(Notice<'_>)>,
     pub(crate) on_line: Box<dyn FnMut(&str)>,
     pub(crate) on_event: Box<dyn FnMut(Event)>,
     pub(crate) channel: Option<Channel>,
 }
 
 impl Command {
-    /// Describes a run with an empty environment. `PATH` is not searched, and the program does not see its own path.
+    /// Describes a run with an empty environment. `PATH` is not searched. The program finds itself in `/usr/local/bin`.
     pub fn new(program: impl Into<PathBuf>) -> Command {
         Command {
             program: Program::new(program),
-            files: BTreeMap::new(),
-            libraries: Vec::new(),
+            path: None,
+            is_inside: false,
+            supplies: Supplies::default(),
+            reads_requests: false,
+            tolerance: Tolerance::default(),
+            on_notice: Box::new(|_| {}),
             on_line: Box::new(|_| {}),
             on_event: Box::new(|_| {}),
             channel: None,
         }
+    }
+
+    /// Describes a run of a program that the simulated machine has. A name without a slash is searched in its `PATH`.
+    pub fn inside(program: &str) -> Command {
+        Command { is_inside: true, ..Command::new(program) }
+    }
+
+    /// Lets the program find itself at this path, unless the machine cannot have a file there.
+    pub fn path(self, path: String) -> Command {
+        Command { path: Some(path), ..self }
+    }
+
+    /// Sets the user and group id, which is 0 by default. That user owns the disk.
+    pub fn user(mut self, id: u32) -> Command {
+        self.program.user = id;
+        self
     }
 
     /// Sets `argv[0]`, which is `program` by default.
@@ -53,15 +86,57 @@ impl Command {
         self
     }
 
-    /// Adds a read-only file, at an absolute path outside `/data`, `/dev` and the temporary directories.
+    /// Adds a read-only file, at an absolute path outside `/dev`. One in `/data` is copied to a disk that is empty.
     pub fn file(mut self, path: &str, contents: impl Into<Bytes>) -> Command {
-        self.files.insert(path.to_owned(), contents.into());
+        self.supplies.files.insert(path.to_owned(), contents.into());
         self
+    }
+
+    /// Like [`Command::file`], for a real file or directory.
+    pub fn mount(mut self, path: &str, real: impl Into<PathBuf>) -> Command {
+        self.supplies.mounts.insert(path.to_owned(), real.into());
+        self
+    }
+
+    /// Mounts a real file or directory at its own path, if it exists and the machine can have it there.
+    pub fn readable(mut self, real: impl Into<PathBuf>) -> Command {
+        self.supplies.readable.push(real.into());
+        self
+    }
+
+    /// Adds a device, whose lines are [assertions](Notice::Assertion).
+    pub fn assertions(mut self, path: &str) -> Command {
+        self.supplies.assertions.push(path.to_owned());
+        self
+    }
+
+    /// Makes the standard input a pipe for `Kernel::send_request`, and the lines of the output [answers](Notice::Answer).
+    pub fn reads_requests(self) -> Command {
+        Command { reads_requests: true, ..self }
+    }
+
+    /// Makes a call that is not simulated fail with ENOSYS and give a [notice](Notice::Escape), instead of ending.
+    pub fn survives_escapes(mut self) -> Command {
+        self.tolerance.survives_escapes = true;
+        self
+    }
+
+    /// Makes a thread sleep for 50 ms before each computation at which an equal run got [stuck](Notice::Stuck).
+    ///
+    /// A loop that counts its turns cannot be preempted repeatably. But if the other threads run first, it need not wait.
+    pub fn delays(mut self, places: Vec<[u64; 2]>) -> Command {
+        self.tolerance.delays = places;
+        self
+    }
+
+    /// Receives the notices of all processes of the host.
+    pub fn on_notice(self, receive: impl FnMut(Notice<'_>) + 'static) -> Command {
+        Command { on_notice: Box::new(receive), ..self }
     }
 
     /// Adds a real directory, whose shared libraries the program finds in place of the system's.
     pub fn libraries(mut self, directory: impl Into<PathBuf>) -> Command {
-        self.libraries.push(directory.into());
+        self.supplies.libraries.push(directory.into());
         self
     }
 
@@ -78,8 +153,7 @@ impl Command {
         signal: i32,
         receive: impl FnMut(Call) -> Outcome + 'static,
     ) -> Command {
-        let channel =
-            Channel { number, signal, receive: Box::new(receive), threads: BTreeMap::new() };
+        let channel = Channel { number, signal, receive: Box::new(receive) };
         Command { channel: Some(channel), ..self }
     }
 

@@ -5,22 +5,42 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::fd::AsFd;
+use std::rc::Rc;
 
 use corosensei::Yielder;
-use mettle_kernel::{Call, Event, Failure, Memory, Outcome, Provided, Sys, errno, unsupported};
+use mettle_kernel::{
+    Call, Contents, Event, Failure, Memory, Notice, Outcome, Provided, Sink, Sys, errno,
+    unsupported,
+};
 use mettle_ptrace::{Guest, ThreadId, Tuning};
 use twox_hash::XxHash3_128;
 
 use crate::breakpoints::Breakpoints;
 use crate::channel::Channel;
-use crate::files::View;
+use crate::command::Tolerance;
 use crate::freeze::Request;
 use crate::lines::Lines;
+use crate::view::View;
 
-/// What the threads of a process share. No borrow lasts across a [`Pause`].
+/// An address space. The child of a `vfork` uses that of its parent.
+pub(crate) struct Space(pub(crate) RefCell<Guest>);
+
+impl Space {
+    pub(crate) fn new(guest: Guest) -> Rc<Space> {
+        Rc::new(Space(guest.into()))
+    }
+}
+
+#[allow(clippy::struct_field_names, reason = "they are named after the methods of a command")]
+pub(crate) struct Callbacks {
+    pub(crate) on_line: Box<dyn FnMut(&str)>,
+    pub(crate) on_event: Box<dyn FnMut(Event)>,
+    pub(crate) on_notice: Box<dyn FnMut(Notice<'_>)>,
+}
+
+/// What the processes of a host share. No borrow lasts across a [`Pause`].
 pub(crate) struct Traced {
-    pub(crate) guest: RefCell<Guest>,
-    pub(crate) lines: RefCell<Lines>,
+    lines: RefCell<Lines>,
     /// Covers the switches, calls and output so far, so that the trace's hash shows a divergence with few events.
     pub(crate) digest: Cell<u64>,
     pub(crate) breakpoints: RefCell<Option<Breakpoints>>,
@@ -29,25 +49,23 @@ pub(crate) struct Traced {
     /// The requests of each frozen goroutine that has left its thread, by the goroutine's address.
     pub(crate) parked: RefCell<BTreeMap<u64, Vec<Request>>>,
     pub(crate) channel: Option<RefCell<Channel>>,
-    view: View,
-    on_event: RefCell<Box<dyn FnMut(Event)>>,
+    pub(crate) view: View,
+    pub(crate) tolerance: Tolerance,
+    callbacks: RefCell<Callbacks>,
     _tuning: Tuning,
 }
 
 impl Traced {
     pub(crate) fn new(
-        guest: Guest,
         view: View,
-        lines: Lines,
-        on_event: Box<dyn FnMut(Event)>,
+        callbacks: Callbacks,
         channel: Option<Channel>,
+        tolerance: Tolerance,
         tuning: Tuning,
     ) -> Traced {
-        let (guest, lines, on_event) = (guest.into(), lines.into(), on_event.into());
-        let (digest, breakpoints, freezes, parked) = Default::default();
-        let channel = channel.map(RefCell::new);
+        let (lines, digest, breakpoints, freezes, parked) = Default::default();
+        let (channel, callbacks) = (channel.map(RefCell::new), callbacks.into());
         Traced {
-            guest,
             lines,
             digest,
             breakpoints,
@@ -55,9 +73,18 @@ impl Traced {
             parked,
             channel,
             view,
-            on_event,
+            tolerance,
+            callbacks,
             _tuning: tuning,
         }
+    }
+
+    pub(crate) fn notify(&self, notice: Notice<'_>) {
+        (self.callbacks.borrow_mut().on_notice)(notice);
+    }
+
+    pub(crate) fn flush(&self) {
+        self.lines.borrow_mut().flush(&mut self.callbacks.borrow_mut().on_line);
     }
 
     pub(crate) fn add_to_digest(&self, word: u64) {
@@ -70,16 +97,16 @@ pub(crate) fn mix(hash: u64, word: u64) -> u64 {
     (hash.rotate_left(29) ^ word).wrapping_mul(ODD)
 }
 
-impl Memory for Traced {
+impl Memory for Space {
     fn read(&self, address: usize, bytes: &mut [u8]) -> io::Result<()> {
-        self.guest
+        self.0
             .borrow()
             .read(address as u64, bytes)
             .map_err(|_| io::Error::from_raw_os_error(libc::EFAULT))
     }
 
     fn write(&self, address: usize, bytes: &[u8]) -> io::Result<()> {
-        self.guest
+        self.0
             .borrow()
             .write(address as u64, bytes)
             .map_err(|_| io::Error::from_raw_os_error(libc::EFAULT))
@@ -92,12 +119,15 @@ pub(crate) enum Pause {
     BusyUntil(u64),
     /// It gives up the CPU.
     Waiting,
-    /// It has created a thread, and continues at once.
+    /// It has created a thread or a process, and continues at once.
     Cloned(NewThread),
+    /// It never continues, and the run ends for this reason.
+    Failed(String),
 }
 
 pub(crate) struct NewThread {
     pub(crate) id: mettle_kernel::process::ThreadId,
+    pub(crate) space: Rc<Space>,
     pub(crate) registers: ThreadId,
     /// The address that is cleared and woken when it ends, or 0.
     pub(crate) exit_word: mettle_kernel::Arg,
@@ -106,6 +136,7 @@ pub(crate) struct NewThread {
 /// One thread, as the kernel sees it.
 pub(crate) struct Caller<'a> {
     pub(crate) traced: &'a Traced,
+    pub(crate) space: &'a Rc<Space>,
     pub(crate) registers: ThreadId,
     pub(crate) yielder: &'a Yielder<(), Pause>,
 }
@@ -135,26 +166,38 @@ impl mettle_kernel::Guest for Caller<'_> {
 
     fn forward(&self, call: Call) -> Outcome {
         let call = mettle_ptrace::Call::new(call.number, words(call));
-        let result =
-            self.traced.guest.borrow_mut().serve(self.registers, call).map_err(as_escape)?;
+        let result = self.space.0.borrow_mut().serve(self.registers, call).map_err(as_escape)?;
         result.map_or_else(|| unsupported::reject(call.number), outcome)
     }
 
     fn map(&self, call: Call, file: &File, is_writable: bool) -> Outcome {
-        let mut guest = self.traced.guest.borrow_mut();
+        let mut guest = self.space.0.borrow_mut();
         outcome(guest.map_file(file.as_fd(), is_writable, words(call)).map_err(as_escape)?)
     }
 
-    fn print(&self, _: &Sys, bytes: &[u8]) {
+    fn print(&self, _: &Sys, sink: Sink, bytes: &[u8]) {
         self.traced.add_to_digest(XxHash3_128::oneshot(bytes) as u64);
-        self.traced.lines.borrow_mut().push(bytes);
+        let Callbacks { on_line, on_notice, .. } = &mut *self.traced.callbacks.borrow_mut();
+        self.traced.lines.borrow_mut().push(sink, bytes, |line| match sink {
+            Sink::Log => on_line(line),
+            Sink::Answers => on_notice(Notice::Answer(line)),
+            Sink::Assertions => on_notice(Notice::Assertion(line)),
+        });
     }
 
     fn report(&self, _: &Sys, event: Event) {
-        self.traced.on_event.borrow_mut()(event);
+        (self.traced.callbacks.borrow_mut().on_event)(event);
     }
 
     fn provide(&self, path: &str) -> Outcome<Provided> {
         self.traced.view.provide(path)
+    }
+
+    fn read(&self, path: &str) -> Outcome<Contents> {
+        self.traced.view.read(path)
+    }
+
+    fn list(&self, path: &str) -> Outcome<Vec<String>> {
+        self.traced.view.list(path)
     }
 }

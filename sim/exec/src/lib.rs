@@ -1,7 +1,7 @@
 //! Runs unmodified Linux executables in Mettle's simulated world.
 //!
 //! The caller owns the network, the disks and the time. [`Machines::spawn`] starts a [`Command`] on a host, and returns
-//! a [`Process`]: a future that runs the program while it is polled. `mettle-ptrace` stops the program at each system
+//! a [`Process`]: a future that runs the program and its children while it is polled. `mettle-ptrace` stops the program at each system
 //! call, and `mettle-kernel` serves the call.
 //!
 //! This is a test tool for trusted programs, not a sandbox. It exists only for other Mettle crates, and is empty except
@@ -18,16 +18,18 @@ mod guest;
 mod lines;
 mod machines;
 mod process;
+mod start;
 #[cfg(feature = "symbols")]
 mod symbols;
 mod thread;
+mod view;
 
 pub use breakpoints::Function;
 pub use command::Command;
 pub use files::RealFile;
 pub use freeze::ThreadFreeze;
 pub use machines::{Machines, check_support};
-pub use mettle_kernel::{Event, ExitStatus, Totals};
+pub use mettle_kernel::{Event, ExitStatus, Notice, Totals};
 pub use mettle_ptrace::Support;
 pub use process::{Escape, Process};
 #[cfg(feature = "symbols")]

@@ -1,38 +1,34 @@
-//! Splits a process's output into lines of bounded length.
+//! Splits the output of a host's processes into lines of bounded length.
 
-/// Maximum length of a line, in bytes. The rest becomes further lines.
-const LINE_BYTES_MAX: usize = 16 << 10;
+use mettle_kernel::Sink;
 
-pub(crate) struct Lines {
-    partial: Vec<u8>,
-    receive: Box<dyn FnMut(&str)>,
+/// The incomplete line of each sink.
+#[derive(Default)]
+pub(crate) struct Lines([Vec<u8>; 3]);
+
+/// Returns the maximum length of a line, in bytes. The rest becomes further lines.
+fn limit(sink: Sink) -> usize {
+    if sink == Sink::Log { 16 << 10 } else { 1 << 20 }
 }
 
 impl Lines {
-    pub(crate) fn new(receive: Box<dyn FnMut(&str)>) -> Lines {
-        Lines { partial: Vec::new(), receive }
-    }
-
-    pub(crate) fn push(&mut self, bytes: &[u8]) {
+    pub(crate) fn push(&mut self, sink: Sink, bytes: &[u8], mut receive: impl FnMut(&str)) {
+        let partial = &mut self.0[sink as usize];
         for &byte in bytes {
-            if byte == b'\n' || self.partial.len() == LINE_BYTES_MAX {
-                self.end_line();
+            if byte == b'\n' || partial.len() == limit(sink) {
+                receive(&String::from_utf8_lossy(partial));
+                partial.clear();
             }
             if byte != b'\n' {
-                self.partial.push(byte);
+                partial.push(byte);
             }
         }
     }
 
-    /// Passes on a last line that has no newline.
-    pub(crate) fn flush(&mut self) {
-        if !self.partial.is_empty() {
-            self.end_line();
+    /// Passes on a last line of the log that has no newline. In another sink, a kill has cut such a line short.
+    pub(crate) fn flush(&mut self, receive: impl FnMut(&str)) {
+        if !self.0[Sink::Log as usize].is_empty() {
+            self.push(Sink::Log, b"\n", receive);
         }
-    }
-
-    fn end_line(&mut self) {
-        (self.receive)(&String::from_utf8_lossy(&self.partial));
-        self.partial.clear();
     }
 }

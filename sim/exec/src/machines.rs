@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::{fmt, io};
 
-use mettle_kernel::{KernelLock, Totals};
-use mettle_ptrace::{Guest, Support, Tuning};
+use mettle_kernel::{KernelLock, Sys, Totals};
+use mettle_ptrace::{Support, Tuning};
 use mettle_world::clock::Clocks;
 use mettle_world::disk::DiskHandle;
 use mettle_world::host::Host;
@@ -13,10 +13,11 @@ use mettle_world::stream::Streams;
 use mettle_world::trace::Trace;
 
 use crate::command::Command;
-use crate::files::{RealFile, UsedFiles, View};
-use crate::guest::Traced;
-use crate::lines::Lines;
+use crate::files::{RealFile, UsedFiles};
+use crate::guest::{Callbacks, Traced};
 use crate::process::{Process, timer};
+use crate::start::{self, Loader};
+use crate::view::{View, can_show};
 
 /// Finds out whether executables can be traced here. The error says why not.
 pub fn check_support() -> io::Result<Support> {
@@ -58,8 +59,21 @@ impl Machines {
         command: Command,
         sleep_until: impl Fn(u64) -> F + 'static,
     ) -> io::Result<Process> {
-        let Command { mut program, files, libraries, on_line, on_event, channel } = command;
-        let view = View::new(files, libraries, self.used.clone())?;
+        let Command { mut program, path, is_inside, mut supplies, reads_requests, .. } = command;
+        let given = program.path.to_string_lossy().into_owned();
+        let cannot_run = |reason| io::Error::other(format!("cannot run {given:?}: {reason}"));
+        let name = program.args[0].to_string_lossy();
+        let usual = || format!("/usr/local/bin/{}", name.rsplit('/').next().unwrap_or_default());
+        let path = if is_inside {
+            given.clone()
+        } else {
+            path.filter(|it| can_show(it)).unwrap_or_else(usual)
+        };
+        if !is_inside && program.path.is_file() {
+            supplies.mounts.entry(path.clone()).or_insert(program.path.clone());
+        }
+        let view = View::new(supplies, host, program.user, self.used.clone())?;
+
         let not_booted = || io::Error::other(format!("{host} must be booted before each process"));
         let mut kernel = self.kernel.lock();
         let owner = kernel.net.with(|net, _| net.process_on(host));
@@ -69,17 +83,34 @@ impl Machines {
         program.seed = streams.open("executable", host.number(), owner.incarnation).below(u64::MAX);
 
         let tuning = Tuning::apply();
-        let guest = Guest::spawn(&program).map_err(io::Error::other)?;
-        for path in guest.mapped_files().map_err(io::Error::other)? {
-            self.used.add(path)?;
+        let is_direct = !is_inside && !start::is_script(&program.path);
+        let direct = is_direct
+            .then(|| start::spawn(&program, &view))
+            .transpose()
+            .map_err(io::Error::other)?;
+        let (id, main) = kernel.add_isolated_process(host, program.user).ok_or_else(not_booted)?;
+        if reads_requests {
+            kernel.expect_requests(id);
         }
-        let id = kernel.add_isolated_process(host).ok_or_else(not_booted)?;
-        let traced = Traced::new(guest, view, Lines::new(on_line), on_event, channel, tuning);
         drop(kernel);
-        Ok(Process::new(self.kernel.clone(), id, traced, timer(sleep_until)))
+        let loader = Loader(&view);
+        let mut sys = self.kernel.enter(main, &loader);
+        sys.name_program(&path, program.args.iter().map(|it| it.as_encoded_bytes()));
+        let guest = prepare_disk(&mut sys, &view).and_then(|()| {
+            direct.map_or_else(
+                || start::load_inside(&mut sys, &path, &program, &view).map_err(cannot_run),
+                Ok,
+            )
+        });
+        let guest = guest.inspect_err(|_| sys.end_process(host))?;
+        drop(sys);
+        let Command { tolerance, on_line, on_event, on_notice, channel, .. } = command;
+        let callbacks = Callbacks { on_line, on_event, on_notice };
+        let traced = Traced::new(view, callbacks, channel, tolerance, tuning);
+        Ok(Process::new(self.kernel.clone(), (id, main), guest, traced, timer(sleep_until)))
     }
 
-    /// Hashes every program, loader and library that a process has used so far.
+    /// Hashes every real file that a process has used so far.
     pub fn files(&self) -> io::Result<Vec<RealFile>> {
         self.used.hashes()
     }
@@ -87,6 +118,20 @@ impl Machines {
     pub fn totals(&self) -> Totals {
         self.kernel.lock().totals
     }
+}
+
+fn prepare_disk(sys: &mut Sys, view: &View) -> io::Result<()> {
+    if !sys.has_blank_disk() {
+        return Ok(());
+    }
+    let files = view.initial_disk()?;
+    if files.is_empty() && sys.user() == 0 {
+        return Ok(());
+    }
+    let failed = |failure| {
+        io::Error::other(format!("cannot write the initial disk: {}", start::describe(failure)))
+    };
+    sys.install(files).map_err(failed)
 }
 
 impl fmt::Debug for Machines {

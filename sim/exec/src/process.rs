@@ -1,6 +1,6 @@
-//! The future that runs the threads of one process.
+//! The future that runs the threads of a host's first process, and those of its descendants.
 //!
-//! A process has one CPU. It never advances the time itself: before a call is served, the future sleeps for the time
+//! A host has one CPU. It never advances the time itself: before a call is served, the future sleeps for the time
 //! that the thread has used. So the world is never behind a clock reading that could affect it.
 
 use std::collections::BTreeMap;
@@ -13,12 +13,13 @@ use std::{fmt, io};
 use corosensei::stack::DefaultStack;
 use corosensei::{Coroutine, CoroutineResult};
 use mettle_kernel::process::{ProcessId, ThreadId};
-use mettle_kernel::{Arg, ExitStatus, Kernel, KernelLock, with_memory};
+use mettle_kernel::{Arg, ExitStatus, Kernel, KernelLock, Notice, with_memory};
+use mettle_ptrace::Guest;
 use mettle_world::host::{self, Host};
 
 use crate::breakpoints::{Breakpoints, Function};
 use crate::freeze::{Request, ThreadFreeze};
-use crate::guest::{Caller, NewThread, Pause, Traced, mix};
+use crate::guest::{Caller, NewThread, Pause, Space, Traced, mix};
 use crate::thread::{self, End};
 
 /// The size of a coroutine's stack, on which the kernel and the command's callbacks run.
@@ -27,6 +28,9 @@ const STACK_BYTES: usize = 1 << 20;
 const RECORD_NS: u64 = 10_000_000;
 /// The longest delay of a connection that catches up (ns).
 const CATCH_UP_NS_MAX: u64 = 3_600_000_000_000;
+
+/// The signals by which a process crashes.
+const CRASHES: [i32; 5] = [libc::SIGABRT, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGSEGV];
 
 /// The reason why a run cannot be trusted: a process did something that is not simulated, or could not be traced.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,7 +66,14 @@ pub(crate) fn timer<F: Future<Output = ()> + 'static>(
     })
 }
 
-/// A running executable. It stands still while it is not polled, and is killed when it is dropped.
+struct Running {
+    process: ProcessId,
+    coroutine: Coroutine<(), Pause, End>,
+    space: Rc<Space>,
+    registers: mettle_ptrace::ThreadId,
+}
+
+/// A running executable, with its descendants. They end with it. It stands still while it is not polled, and is killed when it is dropped.
 ///
 /// Once the caller has killed its host on the network, or cut its power, it does nothing and stays pending.
 #[must_use = "dropping it kills the process"]
@@ -72,7 +83,7 @@ pub struct Process {
     owner: host::Process,
     /// `None` once it has ended.
     traced: Option<Rc<Traced>>,
-    threads: BTreeMap<ThreadId, Coroutine<(), Pause, End>>,
+    threads: BTreeMap<ThreadId, Running>,
     /// The thread that has the CPU, and the monotonic clock's reading at which it continues (ns).
     current: Option<(ThreadId, u64)>,
     /// The thread that was drawn last.
@@ -87,17 +98,18 @@ pub struct Process {
 enum Step {
     Run(ThreadId),
     SleepUntil(u64),
+    EndChild(ProcessId, ExitStatus),
     End(Result<ExitStatus, String>),
 }
 
 impl Process {
     pub(crate) fn new(
         kernel: Arc<KernelLock>,
-        id: ProcessId,
+        (id, main): (ProcessId, ThreadId),
+        guest: Guest,
         traced: Traced,
         timer: Timer,
     ) -> Process {
-        let main = kernel.lock().add_thread(id);
         let owner = kernel.lock().processes[id].socket_owner;
         let (traced, threads) = (Some(Rc::new(traced)), BTreeMap::new());
         let mut process = Process {
@@ -112,8 +124,8 @@ impl Process {
             timer,
             failure: None.into(),
         };
-        let registers = mettle_ptrace::ThreadId::MAIN;
-        process.add_thread(NewThread { id: main, registers, exit_word: Arg::NULL });
+        let (space, registers) = (Space::new(guest), mettle_ptrace::ThreadId::MAIN);
+        process.add_thread(NewThread { id: main, space, registers, exit_word: Arg::NULL });
         process
     }
 
@@ -143,9 +155,10 @@ impl Process {
         on_hit: impl FnMut(&str) + 'static,
     ) -> io::Result<()> {
         let traced = self.traced.as_ref().filter(|it| it.breakpoints.borrow().is_none());
-        let traced =
-            traced.ok_or_else(|| io::Error::other("the process has ended, or has breakpoints"))?;
-        let set = Breakpoints::set(&mut traced.guest.borrow_mut(), functions, Box::new(on_hit))?;
+        let (traced, main) = traced
+            .zip(self.threads.values().next())
+            .ok_or_else(|| io::Error::other("the process has ended, or has breakpoints"))?;
+        let set = Breakpoints::set(&mut main.space.0.borrow_mut(), functions, Box::new(on_hit))?;
         traced.breakpoints.replace(Some(set));
         Ok(())
     }
@@ -179,11 +192,12 @@ impl Process {
     pub fn inspect(&self, thread: ThreadId) {
         if let Some(traced) = &self.traced
             && let Some(channel) = &traced.channel
+            && let Some(Running { process, space, registers, .. }) = self.threads.get(&thread)
         {
             let (channel, kernel) = (&mut *channel.borrow_mut(), self.kernel.lock());
-            let action = kernel.processes[self.id].signals.actions.get(&channel.signal);
+            let action = kernel.processes[*process].signals.actions.get(&channel.signal);
             if let Some(action) = action.filter(|it| it.has_handler()) {
-                with_memory(&**traced, || channel.inspect(&traced.guest, thread, *action));
+                with_memory(&**space, || channel.inspect(&space.0, *registers, *action));
             }
         }
     }
@@ -196,18 +210,16 @@ impl Process {
         kernel.net.with(|net, _| net.process_on(self.owner.host)) == Some(self.owner)
     }
 
-    fn add_thread(&mut self, NewThread { id, registers, exit_word }: NewThread) {
-        let (kernel, traced) = (self.kernel.clone(), self.traced().clone());
-        if let Some(channel) = &traced.channel {
-            channel.borrow_mut().threads.insert(id, registers);
-        }
+    fn add_thread(&mut self, NewThread { id, space, registers, exit_word }: NewThread) {
+        let (kernel, traced, own) = (self.kernel.clone(), self.traced().clone(), space.clone());
+        let process = kernel.lock().threads[&id].process;
         match DefaultStack::new(STACK_BYTES) {
             Ok(stack) => {
                 let coroutine = Coroutine::with_stack(stack, move |yielder, ()| {
-                    let caller = Caller { traced: &traced, registers, yielder };
+                    let caller = Caller { traced: &traced, space: &own, registers, yielder };
                     thread::run(kernel.enter(id, &caller), &caller, exit_word)
                 });
-                self.threads.insert(id, coroutine);
+                self.threads.insert(id, Running { process, coroutine, space, registers });
             }
             Err(error) => {
                 self.failure.set(Some(format!("cannot map a stack for a thread: {error}")));
@@ -237,7 +249,15 @@ impl Process {
         kernel.set_idle_task(self.id, None);
         kernel.settle();
         if let Some(thread) = kernel.draw_runnable(self.id) {
-            let now_ns = kernel.clocks.now_ns();
+            let (now_ns, process) = (kernel.clocks.now_ns(), kernel.threads[&thread].process);
+            if let Some(signal) = kernel.processes[process].signals.fatal {
+                let status = ExitStatus::Signal(signal);
+                return if process == self.id {
+                    Step::End(Ok(status))
+                } else {
+                    Step::EndChild(process, status)
+                };
+            }
             kernel.totals.switches += 1;
             self.latest = thread;
             self.traced().add_to_digest(mix(now_ns, thread as u64));
@@ -253,26 +273,55 @@ impl Process {
 
     /// Runs a thread until it pauses. Returns the result of the process, if that has ended.
     fn run(&mut self, id: ThreadId) -> Option<Result<ExitStatus, String>> {
-        let traced = self.traced().clone();
-        let coroutine = self.threads.get_mut(&id).expect("every thread has a coroutine");
-        match with_memory(&*traced, || coroutine.resume(())) {
+        let Running { process, coroutine, space, .. } =
+            self.threads.get_mut(&id).expect("every thread has a coroutine");
+        let process = *process;
+        match with_memory(&**space, || coroutine.resume(())) {
             CoroutineResult::Yield(Pause::BusyUntil(ns)) => self.current = Some((id, ns)),
             CoroutineResult::Yield(Pause::Waiting) => self.current = None,
             CoroutineResult::Yield(Pause::Cloned(new)) => self.add_thread(new),
             CoroutineResult::Return(End::Thread) => {
                 self.threads.remove(&id);
-                if let Some(channel) = &traced.channel {
-                    channel.borrow_mut().threads.remove(&id);
-                }
                 self.current = None;
             }
-            CoroutineResult::Return(End::Process(status)) => return Some(Ok(status)),
-            CoroutineResult::Return(End::Escape(reason)) => return Some(Err(reason)),
+            CoroutineResult::Return(End::Replaced(main)) => {
+                self.remove_threads(process);
+                self.add_thread(main);
+            }
+            CoroutineResult::Return(End::Process(status)) if process == self.id => {
+                return Some(Ok(status));
+            }
+            CoroutineResult::Return(End::Process(status)) => self.end_child(process, status),
+            CoroutineResult::Return(End::Escape(reason))
+            | CoroutineResult::Yield(Pause::Failed(reason)) => {
+                return Some(Err(reason));
+            }
         }
         None
     }
 
-    /// Ends the real process, and with `end` the simulated one, unless the caller has already cut that off.
+    /// A real process ends with the last thread that uses it.
+    fn remove_threads(&mut self, process: ProcessId) {
+        self.current = None;
+        for (_, Running { space, registers, .. }) in
+            self.threads.extract_if(.., |_, it| it.process == process)
+        {
+            space.0.borrow_mut().remove_thread(registers);
+        }
+    }
+
+    fn end_child(&mut self, process: ProcessId, status: ExitStatus) {
+        self.remove_threads(process);
+        let mut kernel = self.kernel.lock();
+        if let ExitStatus::Signal(signal) = status
+            && CRASHES.contains(&signal)
+        {
+            self.traced().notify(Notice::Crash(kernel.processes[process].name(), signal));
+        }
+        kernel.end_child(process, status);
+    }
+
+    /// Ends the real processes, and with `end` the simulated ones, unless the caller has already cut those off.
     fn finish(&mut self, end: fn(&mut Kernel, Host)) {
         let Some(traced) = self.traced.take() else { return };
         self.threads.clear();
@@ -280,7 +329,7 @@ impl Process {
         if std::thread::panicking() {
             return;
         }
-        traced.lines.borrow_mut().flush();
+        traced.flush();
         let mut kernel = self.kernel.lock();
         kernel.record_thread(self.id, self.latest, &traced.digest.get().to_le_bytes());
         kernel.set_idle_task(self.id, None);
@@ -300,6 +349,7 @@ impl Future for Process {
             match self.next_step(context) {
                 Step::SleepUntil(at_ns) => ready!((self.timer)(at_ns, context)),
                 Step::End(result) => break result,
+                Step::EndChild(process, status) => self.end_child(process, status),
                 Step::Run(thread) => {
                     if let Some(result) = self.run(thread) {
                         break result;

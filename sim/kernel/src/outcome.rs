@@ -27,6 +27,22 @@ pub enum Event {
     ConnectionAccepted,
 }
 
+/// What a traced process has to say, besides its log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Notice<'a> {
+    /// A line of standard output, from a process that reads requests.
+    Answer(&'a str),
+    /// A line of its file of assertions.
+    Assertion(&'a str),
+    /// The reason why a call is not simulated. The call has failed with ENOSYS.
+    Escape(&'a str),
+    /// A process other than the first of its host has crashed. These are its name and its signal.
+    Crash(&'a str, i32),
+    /// A thread has exceeded its limit for a computation, which ends the run. These are its number and its count of stops.
+    Stuck([u64; 2]),
+}
+
 /// How a process ended, as its parent would see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-/// An unmodified x86-64 Linux executable, with everything that it finds on its machine.
+/// An unmodified x86-64 Linux executable or a script, with everything that it finds on its machine.
 ///
 /// It runs under ptrace, and is trusted: the simulator is not a sandbox.
 #[must_use]
@@ -15,6 +15,10 @@ pub struct Command {
     pub(crate) env: BTreeMap<String, String>,
     pub(crate) files: BTreeMap<String, Vec<u8>>,
     pub(crate) libraries: Vec<PathBuf>,
+    pub(crate) mounts: BTreeMap<String, PathBuf>,
+    pub(crate) user: u32,
+    pub(crate) is_inside: bool,
+    pub(crate) reads_requests: bool,
 }
 
 impl Command {
@@ -26,7 +30,17 @@ impl Command {
             env: BTreeMap::new(),
             files: BTreeMap::new(),
             libraries: Vec::new(),
+            mounts: BTreeMap::new(),
+            user: 0,
+            is_inside: false,
+            reads_requests: false,
         }
+    }
+
+    /// Describes a run of a program among the command's own [mounts](Command::mount) and files. A name without a slash
+    /// is searched in the command's `PATH`.
+    pub fn inside(program: &str) -> Command {
+        Command { is_inside: true, ..Command::new(program) }
     }
 
     /// Adds an argument.
@@ -46,10 +60,22 @@ impl Command {
         self
     }
 
-    /// Adds a read-only file, at an absolute path outside `/data`, `/dev` and the temporary directories.
+    /// Adds a read-only file, at an absolute path outside `/dev`. One in `/data` is writable instead: it is copied to
+    /// the disk at the first start, and after a wipe.
     pub fn file(mut self, path: &str, contents: impl Into<Vec<u8>>) -> Command {
         self.files.insert(path.to_owned(), contents.into());
         self
+    }
+
+    /// Like [`Command::file`], for a real file or directory. The report has a hash of each file that was read.
+    pub fn mount(mut self, path: &str, real: impl Into<PathBuf>) -> Command {
+        self.mounts.insert(path.to_owned(), real.into());
+        self
+    }
+
+    /// Sets the id of the user and the group, which own `/data`. The default is root.
+    pub fn user(self, id: u32) -> Command {
+        Command { user: id, ..self }
     }
 
     /// Adds a real directory, whose shared libraries the program finds in place of the system's.
@@ -66,7 +92,7 @@ pub(crate) type Server = Box<dyn FnMut(&[u8]) -> Vec<u8> + Send>;
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Executables {
-    /// The XXH3-128 hash of each program, loader and library, in hex.
+    /// The XXH3-128 hash of each real file that they have read, in hex.
     pub hashes: BTreeMap<PathBuf, String>,
     /// False if this machine cannot hide its CPU's model from them.
     pub fixes_cpu: bool,

@@ -32,8 +32,8 @@ mod world;
 pub use command::{Command, Executables};
 pub use config::Config;
 #[doc(inline)]
-pub use mettle_kernel::{CPUS, DATA_DIR, Event, ExitStatus, Totals};
+pub use mettle_kernel::{CPUS, DATA_DIR, Event, ExitStatus, Notice, Totals};
 pub use outcome::{Escape, Exit, LogLine};
 pub use raw::{exit_now, fix_addresses};
 pub use stack::{ThreadStack, frames};
-pub use world::{World, current_host, executables, scheduling_point};
+pub use world::{World, current_host, executables, scheduling_point, take_log};

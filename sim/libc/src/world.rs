@@ -6,8 +6,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::task::Waker;
 use std::time::Duration;
 
-use mettle_kernel::{Event, ExitStatus, Kernel, Sys, Totals};
-use mettle_world::clock::Clocks;
+use mettle_kernel::scheduler::{Deadline, Wait};
+use mettle_kernel::{Event, ExitStatus, Kernel, Notice, Sys, Totals};
+use mettle_world::clock::{Clocks, WALL_START_NS};
 use mettle_world::disk::{DiskHandle, PowerLoss, PowerLossEffect, Profile};
 use mettle_world::host::Host;
 use mettle_world::member::Member;
@@ -110,6 +111,23 @@ impl World {
         output::set_reader(Box::new(observer));
     }
 
+    /// Like [`World::observe`], for the notices of the commands that start from now on. Those get a file for
+    /// assertions, and a call that is not simulated fails with ENOSYS instead of ending the run.
+    pub fn observe_notices(&self, observer: impl FnMut(Host, Notice<'_>) + Send + 'static) {
+        *backend::locked(&output::LISTENER) = Some(Box::new(observer));
+    }
+
+    /// Makes the threads of commands sleep before the computations at which equal runs got [stuck](Notice::Stuck).
+    pub fn delay(&self, places: Vec<[u64; 2]>) {
+        *backend::locked(&backend::DELAYS) = places;
+    }
+
+    /// Sets what the wall clocks read at the start of the run, in seconds since the Unix epoch.
+    pub fn set_start_date(&self, seconds: u64) {
+        backend::lock().date_offset_ns =
+            seconds.saturating_mul(1_000_000_000).wrapping_sub(WALL_START_NS) as i64;
+    }
+
     /// Makes the harness's tasks check their conditions before the calling thread's next system call returns.
     pub fn notify(&self) {
         scheduler::wake_harness();
@@ -143,6 +161,39 @@ impl World {
     pub fn start_command(&self, host: Host, command: impl FnOnce() -> Command + Send + 'static) {
         threads::power_on(host);
         traced::start(host, command, None);
+    }
+
+    /// Like [`World::start_command`], for a command that reads [requests](World::send_request). Its standard output
+    /// becomes [answers](Notice::Answer). Any simulated thread may start and kill such a command.
+    pub fn start_client(&self, host: Host, command: Command) {
+        self.start_command(host, move || Command { reads_requests: true, ..command });
+    }
+
+    /// Writes to the standard input of the [client](World::start_client) on `host`. Returns false unless it all fits.
+    pub fn send_request(&self, host: Host, text: &str) -> bool {
+        in_kernel(|sys| {
+            sys.running_on(host).is_some_and(|id| sys.send_request(id, text.as_bytes()))
+        })
+    }
+
+    /// Like [`World::wait`], for a thread other than the harness. The condition is checked after its waker is woken.
+    pub fn block_until(&self, deadline_ns: u64, mut is_done: impl FnMut(&Waker) -> bool) -> bool {
+        let waker = in_kernel(|sys| sys.thread_waker());
+        while !is_done(&waker) {
+            if deadline_ns <= self.now_ns() {
+                return false;
+            }
+            in_kernel(|sys| {
+                panic::begin_call(sys, libc::SYS_futex);
+                sys.wait(Wait::Time, Deadline::At(deadline_ns))
+            });
+        }
+        true
+    }
+
+    /// Returns whether other hosts can connect to this TCP port of `host`.
+    pub fn is_listening(&self, host: Host, port: u16) -> bool {
+        backend::lock().is_listening(host, port)
     }
 
     /// Like [`World::start_command`], for a command that starts this very executable, and makes it call
@@ -292,6 +343,11 @@ fn in_kernel<T>(work: impl FnOnce(&mut Sys) -> T) -> T {
 /// Describes what the traced processes have used, if there were any. Call it only after the run.
 pub fn executables() -> std::io::Result<Option<Executables>> {
     traced::executables()
+}
+
+/// Returns the output of a run that has ended with an escape.
+pub fn take_log() -> Vec<LogLine> {
+    output::take_log()
 }
 
 /// Returns the host of the calling thread, or of the request that it serves. Returns `None` outside a world, and in its

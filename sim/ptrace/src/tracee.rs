@@ -71,6 +71,15 @@ impl Tracee {
         Ok(Some(tracee))
     }
 
+    /// Copies the process. The copy is stopped, and is the supervisor's own child.
+    pub(crate) fn fork(&mut self) -> Result<Tracee> {
+        let flags = (libc::CLONE_PARENT | libc::CLONE_PTRACE | libc::SIGCHLD) as u64;
+        let pid = Pid::from_raw(self.require("fork", libc::SYS_clone, &[flags])? as i32);
+        let mut child = Tracee { pid, is_reaped: false, known: None };
+        child.wait()?;
+        Ok(child)
+    }
+
     pub(crate) fn id(&self) -> u32 {
         self.pid.as_raw() as u32
     }

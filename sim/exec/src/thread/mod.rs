@@ -2,16 +2,17 @@
 
 mod answers;
 mod calls;
+mod children;
 mod faults;
 
 use std::cell::RefMut;
 
 use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
 use mettle_kernel::signal::{Delivery, SignalInfo};
-use mettle_kernel::{Arg, Call, ExitStatus, Failure, Prediction, Sys, unsupported};
+use mettle_kernel::{Arg, Call, ExitStatus, Failure, Notice, Prediction, Sys, unsupported};
 use mettle_ptrace::{Clock, Guest, Handler, Stop};
 
-use crate::guest::{Caller, Pause};
+use crate::guest::{Caller, NewThread, Pause};
 
 /// The simulated CPU time of reading a clock (ns).
 const READ_NS: u64 = 50;
@@ -26,6 +27,8 @@ const YIELDING_NS_MAX: u64 = 1_000_000;
 const SPINNING_NS_MAX: u64 = 100_000_000;
 /// The first sleep of a loop that makes no call (ns).
 const SPINNING_NS_MIN: u64 = 200_000;
+/// The sleep before a computation that would not end (ns).
+const DELAY_NS: u64 = 50_000_000;
 /// The calls of a runtime that has nothing to do.
 const IDLE_CALLS: [i64; 11] = [
     libc::SYS_futex,
@@ -45,6 +48,8 @@ const IDLE_CALLS: [i64; 11] = [
 pub(crate) enum End {
     Thread,
     Process(ExitStatus),
+    /// Its process runs another program, of which this is the main thread.
+    Replaced(NewThread),
     Escape(String),
 }
 
@@ -68,6 +73,7 @@ struct Thread<'a> {
     /// Whether its last stop was for a clock read.
     is_reading: bool,
     predictions: Vec<Prediction>,
+    stops: u64,
 }
 
 pub(crate) fn run<'a>(sys: Sys<'a>, caller: &'a Caller<'a>, exit_word: Arg) -> End {
@@ -79,6 +85,7 @@ pub(crate) fn run<'a>(sys: Sys<'a>, caller: &'a Caller<'a>, exit_word: Arg) -> E
         rounds: 0,
         is_reading: false,
         predictions: Vec::new(),
+        stops: 0,
     };
     thread.draw_reads();
     loop {
@@ -90,7 +97,7 @@ pub(crate) fn run<'a>(sys: Sys<'a>, caller: &'a Caller<'a>, exit_word: Arg) -> E
 
 impl<'a> Thread<'a> {
     fn guest(&self) -> RefMut<'a, Guest> {
-        self.caller.traced.guest.borrow_mut()
+        self.caller.space.0.borrow_mut()
     }
 
     fn draw_reads(&mut self) {
@@ -133,13 +140,23 @@ impl<'a> Thread<'a> {
 
     /// Runs the thread's own code, and then lets the time for that pass.
     fn compute(&mut self) -> Result<Stop, End> {
+        self.stops += 1;
+        let (traced, place) = (self.caller.traced, [self.sys.me as u64, self.stops]);
+        for _ in traced.tolerance.delays.iter().filter(|it| **it == place) {
+            self.sys.wait(Wait::Time, self.sys.after(DELAY_NS));
+            self.deliver_pending(None)?;
+        }
         let (monotonic_ns, wall_ns) = (self.sys.reading(false), self.sys.reading(true));
         // To freeze at any clock read, it must stop at each.
         let allowed =
             if self.may_freeze() { self.reads.min(self.is_reading.into()) } else { self.reads };
         let mut clock = Clock::new(monotonic_ns, wall_ns, READ_NS, allowed);
         self.offer_answers();
-        let stop = self.guest().resume(self.caller.registers, &mut clock)?;
+        let stop = self.guest().resume(self.caller.registers, &mut clock).inspect_err(|error| {
+            if matches!(error, mettle_ptrace::Error::Stuck { .. }) {
+                traced.notify(Notice::Stuck(place));
+            }
+        })?;
         let answered = self.fulfil_answers();
         if matches!(stop, Stop::Call(call) if self.was_predicted(call)) {
             self.guest().add_shortcut(self.caller.registers)?;
@@ -188,12 +205,24 @@ impl<'a> Thread<'a> {
         if !IDLE_CALLS.contains(&call.number) {
             self.sys.thread().short_sleeps = 0;
         }
-        let (result, interrupted) = match self.serve(call) {
+        let outcome = match call.number {
+            libc::SYS_execve | libc::SYS_execveat => match self.execute(call) {
+                Ok(main) => return Err(End::Replaced(main)),
+                Err(failure) => Err(failure),
+            },
+            _ => self.serve(call),
+        };
+        let (result, interrupted) = match outcome {
             Ok(result) => (result as i64, None),
             Err(Failure::Errno(errno)) => (-i64::from(errno), None),
             Err(Failure::Restart) => (-i64::from(libc::EINTR), Some(call.number)),
             Err(Failure::Escape(reason)) => {
-                return Err(End::Escape(unsupported::with_name(call.number, &reason)));
+                let reason = unsupported::with_name(call.number, &reason);
+                if !self.caller.traced.tolerance.survives_escapes {
+                    return Err(End::Escape(reason));
+                }
+                self.caller.traced.notify(Notice::Escape(&reason));
+                (-i64::from(libc::ENOSYS), None)
             }
             Err(_) => {
                 let reason = unsupported::with_name(call.number, "unknown kind of failure");
@@ -226,7 +255,7 @@ impl<'a> Thread<'a> {
     }
 
     fn deliver(&mut self, delivery: Delivery, saved_mask: Option<u64>) -> Result<(), End> {
-        let (action, [signal, _, code, _, low, high, ..], mask) = match delivery {
+        let (action, [signal, _, code, _, a, b, c, d, ..], mask) = match delivery {
             Delivery::Fatal(signal) => return Err(End::Process(ExitStatus::Signal(signal))),
             Delivery::Handler(action, info, mask) => (action, info, saved_mask.unwrap_or(mask)),
             _ => return Err(End::Escape("unknown kind of signal delivery".to_owned())),
@@ -236,8 +265,9 @@ impl<'a> Thread<'a> {
             action.restorer.size() as u64,
             action.flags & libc::SA_ONSTACK != 0,
         );
-        let detail = u64::from(low as u32) | u64::from(high as u32) << 32;
-        let info = mettle_ptrace::SignalInfo::new(signal, code, detail);
+        let word = |low: i32, high: i32| u64::from(low as u32) | u64::from(high as u32) << 32;
+        let mut info = mettle_ptrace::SignalInfo::new(signal, code, word(a, b));
+        info.value = word(c, d);
         self.guest().enter_handler(self.caller.registers, handler, info, mask)?.or(Err(BAD_FRAME))
     }
 }

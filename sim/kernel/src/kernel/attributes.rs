@@ -4,16 +4,20 @@
 
 use std::collections::BTreeMap;
 
+use super::credentials::Credentials;
 use super::machine::CPUS;
 use super::process::{FIRST_ID, THREADS_MAX};
-use super::{Outcome, Sys, descriptor, errno, escape};
+use super::{Kernel, Outcome, Sys, descriptor, errno, escape};
 use crate::raw::{Arg, Call};
 
 const ALL_CPUS: u64 = (1 << CPUS) - 1;
 /// Maximum length of a thread's name, in bytes.
 const NAME_BYTES: usize = 15;
 
+#[derive(Clone)]
 pub(super) struct ProcessAttributes {
+    /// The supplementary groups, as `setgroups` passes them.
+    pub(super) groups: Vec<u8>,
     pub(super) umask: u32,
     /// The soft and hard limits that were changed.
     pub(super) limits: BTreeMap<u32, [u64; 2]>,
@@ -21,13 +25,14 @@ pub(super) struct ProcessAttributes {
 
 impl Default for ProcessAttributes {
     fn default() -> ProcessAttributes {
-        ProcessAttributes { umask: 0o022, limits: BTreeMap::new() }
+        ProcessAttributes { groups: Vec::new(), umask: 0o022, limits: BTreeMap::new() }
     }
 }
 
 /// A new thread inherits these.
 #[derive(Clone, Copy)]
 pub(super) struct ThreadAttributes {
+    pub(super) credentials: Credentials,
     cpus: u64,
     nice: i32,
     policy: i32,
@@ -35,7 +40,12 @@ pub(super) struct ThreadAttributes {
 
 impl Default for ThreadAttributes {
     fn default() -> ThreadAttributes {
-        ThreadAttributes { cpus: ALL_CPUS, nice: 0, policy: libc::SCHED_OTHER }
+        ThreadAttributes {
+            credentials: Credentials::default(),
+            cpus: ALL_CPUS,
+            nice: 0,
+            policy: libc::SCHED_OTHER,
+        }
     }
 }
 
@@ -84,6 +94,16 @@ impl Sys<'_> {
             }
             libc::SYS_sched_getscheduler => self.attributes_of(a).map(|it| it.policy as usize),
             libc::SYS_sched_getparam => b.write(0i32).map(|()| 0).map_err(Into::into),
+            libc::SYS_sched_get_priority_min | libc::SYS_sched_get_priority_max => match a.int() {
+                libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE => Ok(0),
+                libc::SCHED_FIFO | libc::SCHED_RR if number == libc::SYS_sched_get_priority_min => {
+                    Ok(1)
+                }
+                libc::SCHED_FIFO | libc::SCHED_RR => Ok(99),
+                _ => errno(libc::EINVAL),
+            },
+            // The simulated disk has no scheduler.
+            libc::SYS_ioprio_get | libc::SYS_ioprio_set => Ok(0),
             libc::SYS_sched_setscheduler => match b.int() & !libc::SCHED_RESET_ON_FORK {
                 libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE => {
                     self.attributes_of(a).map(|it| it.policy = b.int()).and(Ok(0))
@@ -95,13 +115,15 @@ impl Sys<'_> {
         })
     }
 
-    /// Finds a thread of the process by its simulated id, or by the real one that glibc has stored.
+    /// Finds a thread of the host by its simulated id, or by the real one that glibc has stored.
     fn attributes_of(&mut self, id: Arg) -> Outcome<&mut ThreadAttributes> {
-        let (id, process) = (id.int() as usize, self.process_id());
+        let (id, leader) = (id.int() as usize, self.process().leader);
         if id == 0 {
             return Ok(&mut self.thread().attributes);
         }
-        let mut threads = self.threads.iter_mut().filter(|(_, it)| it.process == process);
+        let Kernel { threads, processes, .. } = &mut **self;
+        let mut threads =
+            threads.iter_mut().filter(|(_, it)| processes[it.process].leader == leader);
         let found = threads.find(|(own, it)| FIRST_ID + **own == id || it.real_id == id);
         found.map_or_else(|| errno(libc::ESRCH), |(_, thread)| Ok(&mut thread.attributes))
     }
@@ -123,11 +145,11 @@ impl Sys<'_> {
 
     pub(super) fn prlimit(&mut self, process: Arg, resource: u32, new: Arg, old: Arg) -> Outcome {
         use libc::{RLIMIT_AS, RLIMIT_CPU, RLIMIT_DATA, RLIMIT_FSIZE, RLIMIT_NPROC};
-        self.attributes_of(process)?;
+        let process = self.by_pid(process.int())?;
         if resource > libc::RLIMIT_RTTIME {
             return errno(libc::EINVAL);
         }
-        let limits = &mut self.process_mut().attributes.limits;
+        let limits = &mut self.processes[process].attributes.limits;
         let before = limits.get(&resource).copied().unwrap_or(initial_limit(resource));
         if new != Arg::NULL {
             let [soft, hard] = new.read::<[u64; 2]>()?;
@@ -165,8 +187,17 @@ impl Sys<'_> {
                     self.thread().name.bytes().take(NAME_BYTES).chain([0]).collect();
                 argument.write_bytes(&bytes)?;
             }
-            // A mapping's name shows only in /proc, and a timer need not use its slack.
-            libc::PR_SET_VMA | libc::PR_SET_TIMERSLACK => {}
+            libc::PR_SET_PDEATHSIG if (0..=64).contains(&argument.int()) => {
+                self.process_mut().family.orphan_signal = argument.int();
+            }
+            libc::PR_GET_PDEATHSIG => argument.write(self.process().family.orphan_signal)?,
+            libc::PR_GET_DUMPABLE => return Ok(1),
+            // A mapping's name shows only in /proc, and a timer need not use its slack. There are no core dumps, and no
+            // program gains privileges.
+            libc::PR_SET_VMA
+            | libc::PR_SET_TIMERSLACK
+            | libc::PR_SET_DUMPABLE
+            | libc::PR_SET_NO_NEW_PRIVS => {}
             // Callers expect this from a kernel that lacks an option.
             _ => return errno(libc::EINVAL),
         }

@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::task::Waker;
 
+use super::guest::Sink;
 use super::process::ProcessId;
 use super::wakeup::Wakeup;
 use super::{Kernel, Outcome, Sys, epoll, errno, escape, eventfd, fs, net, pipe, timerfd};
-use crate::raw::Arg;
 
 /// The first descriptor of the shared table. Lower ones are real, except for the standard streams.
 pub const FIRST: i32 = 256;
@@ -22,12 +22,13 @@ pub(super) const OPEN_MAX: usize = 65_536;
 pub type ObjectId = u64;
 
 /// The standard output and error of all processes.
-pub(super) const OUTPUT: ObjectId = 1;
+const OUTPUT: ObjectId = 1;
 const INPUT: ObjectId = 2;
 
+#[derive(Clone)]
 pub(super) struct Descriptor {
     object: ObjectId,
-    /// `None` for a descriptor that every process may use, and that stays open when its creator is killed.
+    /// In the shared table, `None` for one that every process may use, and that stays open when its creator is killed.
     owner: Option<ProcessId>,
     closes_on_exec: bool,
 }
@@ -52,6 +53,8 @@ pub(super) struct Object {
 
 pub(super) enum Kind {
     File(fs::File),
+    /// A device whose output the backend gets.
+    Output(Sink),
     /// `/dev/null`.
     Null,
     /// `/dev/zero`.
@@ -61,6 +64,8 @@ pub(super) enum Kind {
     Epoll(epoll::Epoll),
     Counter(eventfd::Counter),
     Timer(timerfd::Timer),
+    /// A `signalfd` for this set.
+    Signals(u64),
     Pipe(pipe::End),
     Socket(Box<net::Socket>),
 }
@@ -74,8 +79,8 @@ impl Object {
 impl Kernel {
     /// Opens descriptors 0 to 2. They look like `/dev/null`, but the output is captured.
     pub(super) fn add_standard_streams(&mut self) {
-        let [output, input] =
-            [libc::O_WRONLY, libc::O_RDONLY].map(|flags| self.add_object(Kind::Null, 0, flags));
+        let output = self.add_object(Kind::Output(Sink::Log), 0, libc::O_WRONLY);
+        let input = self.add_object(Kind::Null, 0, libc::O_RDONLY);
         assert_eq!([output, input], [OUTPUT, INPUT]);
         self.descriptors = self.standard_streams();
     }
@@ -106,6 +111,22 @@ impl Kernel {
         id
     }
 
+    /// Adds an object that exists without a descriptor, until it is [released](Kernel::release).
+    pub(super) fn hold(&mut self, kind: Kind, process: ProcessId, flags: i32) -> ObjectId {
+        let id = self.add_object(kind, process, flags);
+        self.objects.entry(id).and_modify(|object| object.references += 1);
+        id
+    }
+
+    /// Makes a held object a standard stream of a new isolated process.
+    pub(super) fn redirect(&mut self, process: ProcessId, fd: i32, object: ObjectId) {
+        let own = self.processes[process].isolation.as_mut().expect("the process is isolated");
+        let descriptor = Descriptor { object, owner: None, closes_on_exec: false };
+        if let Some(old) = own.descriptors.insert(fd, descriptor) {
+            self.release(old.object);
+        }
+    }
+
     pub(super) fn get(&mut self, id: ObjectId) -> Outcome<&mut Object> {
         self.objects.get_mut(&id).map_or_else(|| errno(libc::EBADF), Ok)
     }
@@ -120,7 +141,7 @@ impl Kernel {
         }
     }
 
-    fn release(&mut self, id: ObjectId) {
+    pub(super) fn release(&mut self, id: ObjectId) {
         let Some(object) = self.objects.get_mut(&id) else { return };
         object.references -= 1;
         if object.references > 0 {
@@ -145,7 +166,8 @@ impl Kernel {
                 .objects
                 .values_mut()
                 .for_each(|it| it.watchers.retain(|(epoll, _)| *epoll != id)),
-            Kind::Null | Kind::Random | Kind::Counter(_) | Kind::Zero => {}
+            Kind::Signals(_) => _ = self.signal_readers.remove(&id),
+            Kind::Output(_) | Kind::Null | Kind::Random | Kind::Counter(_) | Kind::Zero => {}
         }
     }
 }
@@ -172,12 +194,52 @@ impl Sys<'_> {
         let process = self.process_id();
         // Libraries keep these in statics: tokio a socket pair for signals, and others the entropy device.
         let is_shared = match &kind {
-            Kind::Socket(socket) => socket.is_pair(),
+            Kind::Socket(socket) => socket.is_paired(),
             other => matches!(other, Kind::Pipe(_) | Kind::Random | Kind::Null | Kind::Zero),
         };
         let (id, fd) =
             (self.add_object(kind, process, flags & !libc::O_CLOEXEC), self.next_number());
         self.describe(fd, id, (!is_shared).then_some(process), flags)
+    }
+
+    /// Gives a held object its first descriptor.
+    pub(super) fn add_held(&mut self, id: ObjectId, flags: i32) -> Outcome {
+        let (process, fd) = (self.process_id(), self.next_number());
+        let object = self.get(id)?;
+        (object.process, object.references) = (process, 0);
+        object.flags |= flags & libc::O_NONBLOCK;
+        self.describe(fd, id, Some(process), flags)
+    }
+
+    /// Returns the table of a new child.
+    pub(super) fn copy_descriptors(&mut self) -> BTreeMap<i32, Descriptor> {
+        let table = self.table().clone();
+        for descriptor in table.values() {
+            self.objects.entry(descriptor.object).and_modify(|object| object.references += 1);
+        }
+        table
+    }
+
+    pub(super) fn close_for_exec(&mut self) {
+        let closed = self.table().iter().filter(|(_, it)| it.closes_on_exec);
+        for fd in closed.map(|(fd, _)| *fd).collect::<Vec<_>>() {
+            let _ = self.close(fd);
+        }
+    }
+
+    pub(super) fn close_range(&mut self, [first, last]: [u32; 2], flags: u32) -> Outcome {
+        if first > last || flags & !(libc::CLOSE_RANGE_UNSHARE | libc::CLOSE_RANGE_CLOEXEC) != 0 {
+            return errno(libc::EINVAL);
+        }
+        let open = self.table().keys().filter(|fd| (first..=last).contains(&(**fd as u32)));
+        for fd in open.copied().collect::<Vec<_>>() {
+            if flags & libc::CLOSE_RANGE_CLOEXEC == 0 {
+                self.close(fd)?;
+            } else {
+                *self.closes_on_exec(fd)? = true;
+            }
+        }
+        Ok(0)
     }
 
     /// Creates two connected objects, or none. `add` gets the other object, and whether this is the first.
@@ -200,7 +262,9 @@ impl Sys<'_> {
     pub(super) fn check_descriptor_limit(&self) -> Outcome<()> {
         let process = self.process_id();
         let is_own = |(fd, it): &(&i32, &Descriptor)| {
-            **fd < FIRST || it.owner.unwrap_or(self.objects[&it.object].process) == process
+            **fd < FIRST
+                || self.is_isolated()
+                || it.owner.unwrap_or(self.objects[&it.object].process) == process
         };
         let (limit, open) = (self.descriptor_limit(), self.table().len());
         if open >= OPEN_MAX || open >= limit && self.table().iter().filter(is_own).count() >= limit
@@ -241,7 +305,7 @@ impl Sys<'_> {
         Ok(fd as usize)
     }
 
-    fn closes_on_exec(&mut self, fd: i32) -> Outcome<&mut bool> {
+    pub(super) fn closes_on_exec(&mut self, fd: i32) -> Outcome<&mut bool> {
         let fd = self.process().aliases.get(&fd).copied().unwrap_or(fd);
         self.table_mut()
             .get_mut(&fd)
@@ -253,7 +317,9 @@ impl Sys<'_> {
         let process = self.process_id();
         let fd = self.processes[process].aliases.get(&fd).copied().unwrap_or(fd);
         match self.table().get(&fd) {
-            Some(it) if it.owner.is_none_or(|owner| owner == process) => Ok(it.object),
+            Some(it) if it.owner.is_none_or(|owner| owner == process) || self.is_isolated() => {
+                Ok(it.object)
+            }
             Some(_) => escape(format!(
                 "descriptor {fd} belongs to another simulated process: a static shares it"
             )),
@@ -329,68 +395,5 @@ impl Sys<'_> {
         self.describe(hidden, object, Some(process), flags)?;
         self.process_mut().aliases.insert(new, hidden);
         Ok(new as usize)
-    }
-
-    pub(super) fn fcntl(&mut self, fd: i32, command: i32, argument: Arg) -> Outcome {
-        if matches!(command, libc::F_DUPFD | libc::F_DUPFD_CLOEXEC) {
-            let flags = if command == libc::F_DUPFD { 0 } else { libc::O_CLOEXEC };
-            return self.duplicate(fd, argument.int(), flags);
-        }
-        let id = self.object(fd)?;
-        let flags = &mut self.get(id)?.flags;
-        match command {
-            libc::F_GETFD => return Ok(usize::from(*self.closes_on_exec(fd)?)),
-            libc::F_GETFL => return Ok(*flags as usize),
-            libc::F_SETFL if argument.int() & libc::O_ASYNC != 0 => {
-                return escape("O_ASYNC is not simulated");
-            }
-            libc::F_SETFL => {
-                let settable = libc::O_NONBLOCK | libc::O_APPEND | libc::O_DIRECT | libc::O_NOATIME;
-                *flags = *flags & !settable | argument.int() & settable;
-            }
-            libc::F_SETFD => *self.closes_on_exec(fd)? = argument.int() & libc::FD_CLOEXEC != 0,
-            libc::F_GETPIPE_SZ => return self.pipe_capacity(id),
-            libc::F_SETPIPE_SZ => return self.resize_pipe(id, argument.int() as u32),
-            libc::F_SETOWN | libc::F_SETLEASE | libc::F_NOTIFY => {
-                return escape("signals for descriptors are not simulated");
-            }
-            libc::F_GETLK
-            | libc::F_SETLK
-            | libc::F_SETLKW
-            | libc::F_OFD_GETLK
-            | libc::F_OFD_SETLK
-            | libc::F_OFD_SETLKW => return self.record_lock(fd, command, argument),
-            _ => return errno(libc::EINVAL),
-        }
-        Ok(0)
-    }
-
-    pub(super) fn ioctl(&mut self, fd: i32, request: Arg, argument: Arg) -> Outcome {
-        let id = self.object(fd)?;
-        self.settle();
-        let Object { flags, kind, .. } = self.get(id)?;
-        match request.int() as libc::Ioctl {
-            libc::FIONBIO if argument.read::<i32>()? == 0 => *flags &= !libc::O_NONBLOCK,
-            libc::FIONBIO => *flags |= libc::O_NONBLOCK,
-            request @ (libc::FIOCLEX | libc::FIONCLEX) => {
-                *self.closes_on_exec(fd)? = request == libc::FIOCLEX;
-            }
-            request if matches!(kind, Kind::File(_)) => {
-                return self.file_ioctl(fd, request, argument);
-            }
-            libc::FIONREAD => argument.write(match kind {
-                Kind::Socket(socket) => socket.available(),
-                Kind::Pipe(_) => self.pipe_len(id),
-                _ => errno(libc::ENOTTY),
-            }? as i32)?,
-            // The range is that of the requests for sockets and interfaces.
-            request @ (libc::TIOCOUTQ | libc::FIOASYNC | 0x8900..=0x89ff)
-                if matches!(kind, Kind::Socket(_)) =>
-            {
-                return escape(format!("request {request:#x} is not simulated"));
-            }
-            _ => return errno(libc::ENOTTY),
-        }
-        Ok(0)
     }
 }

@@ -28,13 +28,16 @@ impl Sys<'_> {
                 .threads_and_polls(call)
                 .or_else(|| self.transfers(call))
                 .or_else(|| self.file_call(call))
-                .or_else(|| self.socket_call(call));
+                .or_else(|| self.socket_call(call))
+                .or_else(|| self.family_call(call))
+                .or_else(|| self.alarm_call(call))
+                .or_else(|| self.segment_call(call));
             outcome
                 .or_else(|| self.legacy(call))
                 .unwrap_or_else(|| unsupported::reject(call.number))
         };
         if matches!(outcome, Err(Failure::Errno(libc::EPIPE))) && raises_sigpipe(call) {
-            self.raise(Some(self.me), libc::SIGPIPE)?;
+            self.send_signal(self.process_id(), Some(self.me), libc::SIGPIPE)?;
         }
         outcome
     }
@@ -52,7 +55,8 @@ impl Sys<'_> {
             libc::SYS_ioctl => self.ioctl(a.int(), b, c),
             _ => {
                 return self
-                    .machine(call)
+                    .machine_call(call)
+                    .or_else(|| self.credentials_call(call))
                     .or_else(|| self.cached_file_call(call))
                     .or_else(|| self.signals(call))
                     .or_else(|| self.attributes(call));
@@ -87,6 +91,10 @@ impl Sys<'_> {
             libc::SYS_timerfd_create => self.timerfd_create(a.int(), b.int()),
             libc::SYS_timerfd_settime => self.timerfd_settime(a.int(), b.int(), c, d),
             libc::SYS_timerfd_gettime => self.timerfd_gettime(a.int(), b),
+            libc::SYS_signalfd4 if self.is_isolated() => self.signalfd(a.int(), [b, c], d.int()),
+            libc::SYS_close_range if self.is_isolated() => {
+                self.close_range([a, b].map(|it| it.int() as u32), c.int() as u32)
+            }
             libc::SYS_dup => self.duplicate(a.int(), 0, 0),
             libc::SYS_dup3 => self.duplicate_to(a.int(), b.int(), c.int()),
             _ => return None,
@@ -135,6 +143,7 @@ impl Sys<'_> {
             libc::SYS_select => self.legacy_select(call.args),
             libc::SYS_dup2 if a.int() == b.int() => self.object(a.int()).map(|_| a.int() as usize),
             libc::SYS_dup2 => self.duplicate_to(a.int(), b.int(), 0),
+            libc::SYS_signalfd if self.is_isolated() => self.signalfd(a.int(), [b, c], 0),
             libc::SYS_eventfd => self.eventfd(a.int(), 0),
             libc::SYS_epoll_create if a.int() <= 0 => errno(libc::EINVAL),
             libc::SYS_epoll_create => self.epoll_create(0),

@@ -137,10 +137,14 @@ impl Sys<'_> {
         event: Arg,
     ) -> Outcome {
         let (id, object) = (self.object(epoll_fd)?, self.object(fd)?);
-        if matches!(self.get(object)?.kind, Kind::File(_) | Kind::Null | Kind::Zero) {
+        if matches!(
+            self.get(object)?.kind,
+            Kind::File(_) | Kind::Output(_) | Kind::Null | Kind::Zero
+        ) {
             return errno(libc::EPERM);
         }
         self.settle();
+        self.adopt_signal_reader(object);
         let key = (object, fd);
         match (operation, self.epoll(id)?.interests.contains_key(&key)) {
             _ if id == object => return errno(libc::EINVAL),

@@ -1,6 +1,9 @@
 //! The seam between the kernel and the backend of a process.
 
 use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -21,8 +24,8 @@ pub trait Guest {
     /// Like [`Guest::forward`], for an `mmap` of `file`. Unless it `is_writable`, the guest can never change the file.
     fn map(&self, call: Call, file: &File, is_writable: bool) -> Outcome;
 
-    /// Receives a write to standard output or error.
-    fn print(&self, sys: &Sys<'_>, bytes: &[u8]);
+    /// Receives output that leaves the simulation.
+    fn print(&self, sys: &Sys<'_>, sink: Sink, bytes: &[u8]);
 
     /// Receives an event at which a fault can aim.
     fn report(&self, sys: &Sys<'_>, event: Event);
@@ -32,15 +35,77 @@ pub trait Guest {
         Ok(())
     }
 
-    /// Returns what an isolated process finds at an absolute path outside its mounts.
+    /// Returns what an isolated process finds at an absolute path outside its mounts. The root is the empty string.
     fn provide(&self, _path: &str) -> Outcome<Provided> {
         super::errno(libc::ENOENT)
     }
+
+    /// Returns the contents of a provided file.
+    fn read(&self, _path: &str) -> Outcome<Contents> {
+        super::errno(libc::ENOENT)
+    }
+
+    /// Returns the provided names in a directory, in any order.
+    fn list(&self, _path: &str) -> Outcome<Vec<String>> {
+        Ok(Vec::new())
+    }
 }
 
-/// A read-only file that a backend supplies.
-#[non_exhaustive]
+/// Where the output of a process goes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Sink {
+    /// Standard error, and usually standard output.
+    Log,
+    /// The standard output of a process that reads requests.
+    Answers,
+    Assertions,
+}
+
+/// A read-only entry that a backend supplies.
+#[derive(Clone, Debug)]
 pub enum Provided {
     Directory,
-    File(Bytes),
+    /// The time of its last change is in seconds since the Unix epoch.
+    File {
+        len: u64,
+        is_executable: bool,
+        modified_s: Option<i64>,
+    },
+    Link(String),
+    Device(Sink),
+}
+
+/// The bytes of a read-only file.
+#[derive(Clone, Debug)]
+pub enum Contents {
+    Bytes(Bytes),
+    /// A real file and its length. Mapping or executing it needs no copy.
+    Real(Arc<File>, u64),
+}
+
+impl Default for Contents {
+    fn default() -> Contents {
+        Contents::Bytes(Bytes::new())
+    }
+}
+
+impl Contents {
+    pub fn size(&self) -> u64 {
+        match self {
+            Contents::Bytes(bytes) => bytes.len() as u64,
+            Contents::Real(_, len) => *len,
+        }
+    }
+
+    /// Returns up to `len` bytes from offset `at` on.
+    pub fn read(&self, at: u64, len: u64) -> io::Result<Bytes> {
+        let [start, end] = [at, at.saturating_add(len)].map(|it| it.min(self.size()) as usize);
+        match self {
+            Contents::Bytes(bytes) => Ok(bytes.slice(start..end)),
+            Contents::Real(file, _) => {
+                let mut bytes = vec![0; end - start];
+                file.read_exact_at(&mut bytes, start as u64).map(|()| bytes.into())
+            }
+        }
+    }
 }

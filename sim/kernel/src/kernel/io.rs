@@ -4,7 +4,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::descriptor::{Kind, OUTPUT, ObjectId};
+use super::descriptor::{Kind, ObjectId};
+use super::guest::Sink;
 use super::poll::{ALWAYS, READABLE, WRITABLE};
 use super::scheduler::{Deadline, Wait};
 use super::{Failure, Outcome, Sys, errno};
@@ -136,7 +137,7 @@ impl Sys<'_> {
         match (&object.kind, offset) {
             (Kind::File(_), _) => self.read_file(fd, buffers, offset),
             (_, None) if object.flags & libc::O_ACCMODE == libc::O_WRONLY => errno(libc::EBADF),
-            (Kind::Null, _) => Ok(0),
+            (Kind::Null | Kind::Output(_), _) => Ok(0),
             (Kind::Zero, _) => buffers.scatter(&vec![0; buffers.len()]),
             (Kind::Random, _) => buffers.scatter(&self.random(buffers.len())),
             (_, Some(_)) => errno(libc::ESPIPE),
@@ -146,6 +147,9 @@ impl Sys<'_> {
             }
             (Kind::Timer(_), None) => {
                 self.blocking(id, Direction::In, 0, |sys| sys.read_timer(id, buffers))
+            }
+            (&Kind::Signals(set), None) => {
+                self.blocking(id, Direction::In, 0, |sys| sys.read_signals(id, set, buffers))
             }
             _ if buffers.len() == 0 => Ok(0),
             (Kind::Pipe(_), None) => {
@@ -157,16 +161,14 @@ impl Sys<'_> {
 
     pub(super) fn write(&mut self, fd: i32, buffers: &Buffers, offset: Option<u64>) -> Outcome {
         let id = self.object(fd)?;
-        if id == OUTPUT {
-            return self.print(buffers);
-        }
         let object = self.get(id)?;
         match (&object.kind, offset) {
             (Kind::File(_), _) => self.write_file(fd, buffers, offset, 0),
+            (&Kind::Output(sink), _) => self.print(sink, buffers),
             (_, None) if object.flags & libc::O_ACCMODE == libc::O_RDONLY => errno(libc::EBADF),
             (Kind::Null | Kind::Zero | Kind::Random, _) => Ok(buffers.len()),
             (_, Some(_)) => errno(libc::ESPIPE),
-            (Kind::Epoll(_) | Kind::Timer(_), None) => errno(libc::EINVAL),
+            (Kind::Epoll(_) | Kind::Timer(_) | Kind::Signals(_), None) => errno(libc::EINVAL),
             (Kind::Counter(_), None) => self
                 .blocking(id, Direction::Out, 0, |sys| sys.write_counter(id, &buffers.gather()?)),
             (Kind::Pipe(_), None) if buffers.len() == 0 => Ok(0),
@@ -243,8 +245,8 @@ impl Sys<'_> {
     }
 
     /// Captures a write to standard output or error. It takes no time, so that logging does not change a run.
-    fn print(&mut self, buffers: &Buffers) -> Outcome {
-        self.guest.print(self, &buffers.gather()?);
+    fn print(&mut self, sink: Sink, buffers: &Buffers) -> Outcome {
+        self.guest.print(self, sink, &buffers.gather()?);
         self.thread().free_calls = 0;
         self.is_free = true;
         Ok(buffers.len())

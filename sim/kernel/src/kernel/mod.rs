@@ -4,21 +4,27 @@
 //! |---|---|
 //! | `guest` | what a backend provides |
 //! | `scheduler`, `wakeup` | waits, and the choice of the next thread |
-//! | `process`, `futex`, `signal` | threads and processes, their locks and their signals |
+//! | `process`, `family` | threads and processes, and the parents, children and groups of a host |
+//! | `futex`, `shared_memory`, `segment` | locks, and the memory that processes share |
+//! | `signal`, `signalfd`, `alarm` | signals, and the descriptors and timers for them |
 //! | `dispatch`, `unsupported` | route each system call, and reject the others |
-//! | `attributes` | limits, names, priorities and affinities |
+//! | `attributes`, `credentials` | limits, names, priorities, affinities and users |
 //! | `machine`, `time` | what a process can learn about its machine: ids, entropy and clocks |
-//! | `descriptor`, `io`, `poll`, `epoll` | descriptors, the calls that work on all of them, and readiness |
+//! | `descriptor`, `control`, `io`, `poll`, `epoll` | descriptors, the calls that work on all of them, and readiness |
 //! | `predict` | the results of calls that a thread has yet to make |
 //! | `fs` | the file system |
 //! | `net` | sockets |
 //! | `pipe`, `eventfd`, `timerfd` | the other objects that a thread can wait for |
 
+mod alarm;
 mod attributes;
+mod control;
+mod credentials;
 pub mod descriptor;
 mod dispatch;
 mod epoll;
 mod eventfd;
+mod family;
 mod fs;
 mod futex;
 pub(crate) mod guest;
@@ -30,7 +36,10 @@ mod poll;
 pub(crate) mod predict;
 pub mod process;
 pub mod scheduler;
+mod segment;
+mod shared_memory;
 pub mod signal;
+mod signalfd;
 mod time;
 mod timerfd;
 pub mod unsupported;
@@ -40,7 +49,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use mettle_world::clock::Clocks;
 use mettle_world::disk::DiskHandle;
@@ -51,7 +60,7 @@ use mettle_world::trace::Trace;
 
 use crate::outcome::{Event, Totals};
 use descriptor::{Descriptor, Object, ObjectId};
-pub use fs::DATA_DIR;
+pub use fs::{DATA_DIR, Executable, InitialFile};
 use guest::Guest;
 pub use machine::CPUS;
 pub use net::resolve;
@@ -75,18 +84,21 @@ pub struct Kernel {
     pub threads: BTreeMap<ThreadId, Thread>,
     /// Runs work that makes real system calls, when a disk calls back from a thread that may be simulated.
     pub on_real_machine: fn(&mut dyn FnMut()),
+    /// What is added to every wall clock, for a run that starts on another date (ns).
+    pub date_offset_ns: i64,
     /// Whether a signal was ever sent, or masked for a call. Until then, no call looks for one.
     uses_signals: bool,
     mounts: fs::Mounts,
-    /// The read-only files that isolated processes have mapped, such as libraries, with their real copies.
-    mapped_copies: Vec<(bytes::Bytes, std::fs::File)>,
+    /// The read-only files in memory that isolated processes have mapped or executed, with their real copies.
+    mapped_copies: Vec<(bytes::Bytes, Arc<std::fs::File>)>,
     /// Schedules the processes that are not isolated.
     schedule: TimeKeyedRng,
     /// A buffer for drawing a thread.
     runnable: Vec<ThreadId>,
     wakeups: wakeup::Queue,
-    /// How often each host had lost power when its latest process started.
-    power_offs: BTreeMap<Host, u64>,
+    machines: BTreeMap<Host, machine::Machine>,
+    /// The latest number of an address space, or of memory that several may share.
+    last_memory: u64,
     /// Those of all processes that are not isolated. A number is not used twice, so a stale one in a static is detected.
     descriptors: BTreeMap<i32, Descriptor>,
     objects: BTreeMap<ObjectId, Object>,
@@ -98,6 +110,8 @@ pub struct Kernel {
     alarms: BTreeSet<(u64, ObjectId)>,
     /// The objects whose alarms depend on a host's clock.
     timers: BTreeSet<ObjectId>,
+    /// The objects of `signalfd`.
+    signal_readers: BTreeSet<ObjectId>,
     ports: net::Ports,
     segmenter: net::Segmenter,
 }
@@ -142,19 +156,22 @@ impl KernelLock {
             processes: Vec::new(),
             threads: BTreeMap::new(),
             on_real_machine: |work| work(),
+            date_offset_ns: 0,
             uses_signals: false,
             mounts: fs::Mounts::default(),
             mapped_copies: Vec::new(),
             schedule: streams.dice("schedule", 0, 0),
             runnable: Vec::new(),
             wakeups: wakeup::Queue::default(),
-            power_offs: BTreeMap::new(),
+            machines: BTreeMap::new(),
+            last_memory: 0,
             descriptors: BTreeMap::new(),
             objects: BTreeMap::new(),
             last_descriptor: descriptor::FIRST - 1,
             last_object: 0,
             alarms: BTreeSet::new(),
             timers: BTreeSet::new(),
+            signal_readers: BTreeSet::new(),
             ports: net::Ports::default(),
             segmenter: net::Segmenter::new(streams),
             reuses_descriptors: false,
@@ -259,6 +276,11 @@ impl Sys<'_> {
 
     pub fn host(&self) -> Host {
         self.process().socket_owner.host
+    }
+
+    fn machine(&mut self) -> &mut machine::Machine {
+        let process = self.process;
+        self.machine_of(process)
     }
 
     fn is_isolated(&self) -> bool {

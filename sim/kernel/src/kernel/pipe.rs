@@ -3,8 +3,10 @@
 use std::collections::VecDeque;
 
 use super::descriptor::{CREATION_FLAGS, Kind, Object, ObjectId};
+use super::guest::Sink;
 use super::io::Buffers;
 use super::poll::{ERROR, HUNG_UP, READABLE, WRITABLE};
+use super::process::ProcessId;
 use super::{Kernel, Outcome, Sys, errno, escape};
 use crate::raw::Arg;
 
@@ -26,6 +28,26 @@ impl Kernel {
             Kind::Pipe(end) => Ok(end),
             _ => errno(libc::EBADF),
         }
+    }
+
+    /// Lets a new isolated process read requests from its standard input, and answer on its standard output.
+    pub fn expect_requests(&mut self, process: ProcessId) {
+        let end = |peer, is_reader| {
+            Kind::Pipe(End { peer, is_reader, capacity: CAPACITY, unread: VecDeque::new() })
+        };
+        let writer = self.hold(end(self.last_object + 2, false), process, libc::O_WRONLY);
+        let reader = self.hold(end(writer, true), process, libc::O_RDONLY);
+        let answers = self.hold(Kind::Output(Sink::Answers), process, libc::O_WRONLY);
+        self.redirect(process, 0, reader);
+        self.redirect(process, 1, answers);
+        self.processes[process].input = Some(writer);
+    }
+
+    /// Writes to the standard input of such a process. Returns false unless all of `bytes` fit.
+    pub fn send_request(&mut self, process: ProcessId, bytes: &[u8]) -> bool {
+        let buffers = Buffers::owned(bytes.to_vec().into());
+        let written = self.processes[process].input.map(|id| self.write_pipe(id, &buffers, 0));
+        matches!(written, Some(Ok(len)) if len == bytes.len())
     }
 
     pub(super) fn pipe_events(&self, end: &End) -> u32 {

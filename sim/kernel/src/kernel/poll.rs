@@ -42,12 +42,16 @@ impl Kernel {
     pub(super) fn refresh_with_edge(&mut self, id: ObjectId, edge: u32) -> u32 {
         let Some(object) = self.objects.get(&id) else { return 0 };
         let readiness = match &object.kind {
-            Kind::File(_) | Kind::Null | Kind::Zero | Kind::Random => {
+            Kind::File(_) | Kind::Output(_) | Kind::Null | Kind::Zero | Kind::Random => {
                 Ok(Readiness::of(READABLE | WRITABLE))
             }
             Kind::Epoll(_) => return 0,
             Kind::Counter(counter) => Ok(Readiness::of(counter.events())),
             Kind::Pipe(end) => Ok(Readiness::of(self.pipe_events(end))),
+            Kind::Signals(set) => {
+                Ok(Readiness::of(READABLE * u32::from(self.pending_for(object.process) & set != 0)))
+            }
+            Kind::Timer(timer) if timer.alarm.is_some() => self.ring(id),
             Kind::Timer(timer) => Ok(self.timer_readiness(timer)),
             Kind::Socket(_) => self.advance_socket(id),
         };
@@ -93,6 +97,11 @@ impl Sys<'_> {
         Some(ns.saturating_sub(self.clocks.monotonic(self.host())))
     }
 
+    fn own_events(&mut self, id: ObjectId) -> u32 {
+        self.adopt_signal_reader(id);
+        self.events_of(id)
+    }
+
     /// Repeats `scan` until it counts an event.
     pub(super) fn await_events(
         &mut self,
@@ -120,7 +129,7 @@ impl Sys<'_> {
                 let revents = match sys.object(entry.fd) {
                     _ if entry.fd < 0 => 0,
                     Err(Failure::Errno(_)) => libc::POLLNVAL,
-                    id => (sys.events_of(id?) & (entry.events as u32 | ALWAYS)) as i16,
+                    id => (sys.own_events(id?) & (entry.events as u32 | ALWAYS)) as i16,
                 };
                 reported += usize::from(revents != 0);
                 slot.write(libc::pollfd { revents, ..entry })?;
@@ -186,7 +195,7 @@ impl Sys<'_> {
         let ready = self.await_events(Wait::AnyObject, deadline, |sys| {
             idle = watched
                 .iter()
-                .filter(|(id, events, ..)| sys.events_of(*id) & events == 0)
+                .filter(|(id, events, ..)| sys.own_events(*id) & events == 0)
                 .collect();
             Ok(watched.len() - idle.len())
         })?;

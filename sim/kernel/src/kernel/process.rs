@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::ffi::c_long;
 
 use mettle_world::host::{self, Host};
-use mettle_world::stream::{Stream, TimeKeyedRng};
+use mettle_world::stream::Stream;
 use mettle_world::trace::Kind;
 
 use super::attributes::{ProcessAttributes, ThreadAttributes};
-use super::descriptor::Descriptor;
+use super::credentials::Credentials;
+use super::descriptor::{Descriptor, ObjectId};
+use super::family::Family;
 use super::fs::ProcessFiles;
 use super::scheduler::{Deadline, Wait};
+use super::shared_memory::Regions;
 use super::signal::{ProcessSignals, ThreadSignals};
 use super::wakeup::{IdleTask, Wakeup};
 use super::{Kernel, Sys, now_ns};
@@ -26,7 +29,7 @@ pub const FIRST_ID: usize = 1 << 22;
 /// What a process with its own address space has to itself. The others share statics, and so all of these.
 pub(super) struct Isolation {
     pub(super) descriptors: BTreeMap<i32, Descriptor>,
-    pub(super) schedule: TimeKeyedRng,
+    /// That of all processes on its host.
     pub(super) task: IdleTask,
 }
 
@@ -48,8 +51,10 @@ impl Recent {
     }
 }
 
-/// One incarnation of the program on a host.
+/// A process. Only an isolated one can have children.
 pub struct Process {
+    /// The first process of its host. The others end with it, as in a container.
+    pub leader: ProcessId,
     pub socket_owner: host::Process,
     /// Its incarnation on the host's disk. A client has no disk.
     pub(super) disk_incarnation: u64,
@@ -67,12 +72,34 @@ pub struct Process {
     pub aliases: BTreeMap<i32, i32>,
     /// The CPU time of its threads that have ended (ns).
     pub(super) ended_cpu_ns: u64,
-    /// Is equal for processes that share their memory, and so their futexes and their scheduler.
+    /// Is equal for processes that share a scheduler: those of one host if they are isolated, or else all.
     pub(super) group: usize,
+    /// Is equal for processes that share an address space.
+    pub(super) space: u64,
+    pub(super) regions: Regions,
+    pub(super) family: Family,
+    /// The timers that send it signals, by their id.
+    pub(super) timers: BTreeMap<i32, ObjectId>,
+    /// The end of its standard input at which the harness writes.
+    pub(super) input: Option<ObjectId>,
+    /// The path of its executable, and its arguments, each followed by a null.
+    pub(super) program: (String, Vec<u8>),
     pub(super) isolation: Option<Box<Isolation>>,
     pub(super) recent: Recent,
-    main_thread: ThreadId,
+    pub(super) main_thread: ThreadId,
+    /// Counts those of its children too.
     threads_started: u64,
+}
+
+impl Process {
+    pub(super) fn pid(&self) -> usize {
+        FIRST_ID + self.main_thread
+    }
+
+    /// Returns the file name of its executable.
+    pub fn name(&self) -> &str {
+        self.program.0.rsplit('/').next().unwrap_or_default()
+    }
 }
 
 pub struct Thread {
@@ -108,13 +135,19 @@ impl Thread {
 impl Kernel {
     /// Adds a process that shares the memory of the simulator. Its host is booted.
     pub fn add_process(&mut self, socket_owner: host::Process, disk_incarnation: u64) -> ProcessId {
-        let (host, is_running, is_paused) = (socket_owner.host, true, false);
-        let power_offs = self.net.with(|net, _| net.power_offs(host));
-        if self.power_offs.insert(host, power_offs) != Some(power_offs) {
-            self.clear_time_wait(host);
-            self.clear_temporary_files(host);
-        }
+        self.notice_reboot(socket_owner.host);
+        self.push_process(socket_owner, disk_incarnation)
+    }
+
+    /// Adds a process that is the leader of its host, and whose main thread is the next.
+    pub(super) fn push_process(
+        &mut self,
+        socket_owner: host::Process,
+        disk_incarnation: u64,
+    ) -> ProcessId {
+        let (main_thread, is_running, is_paused) = (self.totals.threads as ThreadId, true, false);
         let process = Process {
+            leader: self.processes.len(),
             socket_owner,
             disk_incarnation,
             is_running,
@@ -128,17 +161,24 @@ impl Kernel {
             aliases: BTreeMap::new(),
             ended_cpu_ns: 0,
             group: 0,
+            space: 0,
+            regions: Regions::default(),
+            family: Family::first(FIRST_ID + main_thread),
+            timers: BTreeMap::new(),
+            input: None,
+            program: Default::default(),
             isolation: None,
             recent: Recent::default(),
-            main_thread: self.totals.threads as ThreadId,
+            main_thread,
             threads_started: 0,
         };
         self.processes.push(process);
         self.processes.len() - 1
     }
 
-    /// Adds a process with its own address space, if `host` is booted. It replaces one of an earlier incarnation.
-    pub fn add_isolated_process(&mut self, host: Host) -> Option<ProcessId> {
+    /// Adds a process of `user` with its own address space, and its main thread, if `host` is booted. It replaces those
+    /// of an earlier incarnation.
+    pub fn add_isolated_process(&mut self, host: Host, user: u32) -> Option<(ProcessId, ThreadId)> {
         let owner = self.net.with(|net, _| net.process_on(host))?;
         if self.running_on(host).is_some_and(|old| self.processes[old].socket_owner == owner) {
             return None;
@@ -146,10 +186,11 @@ impl Kernel {
         self.end_process(host);
         let on_disk = host.member().map(|it| self.disk.with(it, |volume, _| volume.incarnation()));
         let id = self.add_process(owner, on_disk.unwrap_or(0));
-        self.processes[id].group = 1 + id;
+        (self.processes[id].group, self.processes[id].space) = (1 + id, self.next_memory());
+        let schedule = self.streams.dice("schedule", host.number(), 0);
+        self.machine_of(id).isolate(schedule);
         self.processes[id].isolation = Some(Box::new(Isolation {
             descriptors: self.standard_streams(),
-            schedule: self.streams.dice("schedule", host.number(), 0),
             task: IdleTask::default(),
         }));
         self.processes[id].signals.reset(libc::SIGPIPE);
@@ -157,13 +198,16 @@ impl Kernel {
             self.processes[id].files = ProcessFiles::in_root();
         }
         self.clocks.wake_on_change(host, self.waker(id, Wakeup::ClockChanged));
-        Some(id)
+        let main = self.add_thread(id);
+        self.threads.get_mut(&main)?.attributes.credentials = Credentials::of(user);
+        Some((id, main))
     }
 
     pub fn add_thread(&mut self, process: ProcessId) -> ThreadId {
         let id = self.totals.threads as ThreadId;
         self.totals.threads += 1;
-        let Process { socket_owner, group, threads_started, .. } = &mut self.processes[process];
+        let leader = self.processes[process].leader;
+        let Process { socket_owner, group, threads_started, .. } = &mut self.processes[leader];
         *threads_started += 1;
         let ordinal = socket_owner.incarnation << 32 | *threads_started;
         let thread = Thread {
@@ -187,17 +231,27 @@ impl Kernel {
         id
     }
 
+    /// Returns the first process of `host`, if it runs.
     pub fn running_on(&self, host: Host) -> Option<ProcessId> {
-        self.processes.iter().rposition(|it| it.is_running && it.socket_owner.host == host)
+        let latest = self.processes.iter().rfind(|it| it.socket_owner.host == host)?;
+        self.processes[latest.leader].is_running.then_some(latest.leader)
+    }
+
+    /// Returns the running processes on the host of `process`, oldest first.
+    pub(super) fn neighbours(&self, process: ProcessId) -> Vec<ProcessId> {
+        let leader = self.processes[process].leader;
+        let is_one =
+            |id: &ProcessId| self.processes[*id].leader == leader && self.processes[*id].is_running;
+        (leader..self.processes.len()).filter(is_one).collect()
     }
 
     pub fn set_paused(&mut self, host: Host, is_paused: bool) {
-        if let Some(process) = self.running_on(host) {
+        for process in self.running_on(host).map(|it| self.neighbours(it)).unwrap_or_default() {
             self.processes[process].is_paused = is_paused;
         }
     }
 
-    /// Kills the process on `host`, whose kernel then closes its sockets.
+    /// Kills the processes on `host`, whose kernel then closes their sockets.
     pub fn kill(&mut self, host: Host) {
         // Only a reset can lose the tail of a stream.
         let resets = self.net.config().tail_lost_ppm > 0;
@@ -208,7 +262,7 @@ impl Kernel {
         self.trace.record(now_ns(), host.member(), Kind::Process, format_args!("exit {host}"));
     }
 
-    /// Ends the process on `host` after it has exited.
+    /// Ends the processes on `host` after the first has exited.
     pub fn exit(&mut self, host: Host) {
         self.stop(host, false);
     }
@@ -227,20 +281,33 @@ impl Kernel {
         }
     }
 
-    /// Ends the threads and descriptors of the process on `host`. The caller has cut it off from its disk.
+    /// Ends the threads and descriptors of the processes on `host`. The caller has cut them off from their disk.
     pub fn end_process(&mut self, host: Host) {
-        let Some(process) = self.running_on(host) else { return };
+        let Some(leader) = self.running_on(host) else { return };
+        for process in self.neighbours(leader) {
+            self.release_process(process);
+        }
+        self.release_host_files(leader);
+    }
+
+    /// Frees all that belongs to one process alone.
+    pub(super) fn release_process(&mut self, process: ProcessId) {
         self.processes[process].is_running = false;
         self.threads.retain(|_, thread| thread.process != process);
         self.close_all(process);
         self.release_files(process);
+        let Process { timers, input, regions, .. } = &mut self.processes[process];
+        *regions = Regions::default();
+        for object in std::mem::take(timers).into_values().chain(input.take()) {
+            self.release(object);
+        }
     }
 }
 
 impl Sys<'_> {
     /// Adds a thread to `process` that inherits from the caller, unless there are too many.
     pub fn clone_thread(&mut self, process: ProcessId) -> Option<ThreadId> {
-        let id = (self.threads.len() < THREADS_MAX).then(|| self.add_thread(process))?;
+        let id = self.has_room_for_thread().then(|| self.add_thread(process))?;
         let creator = self.thread();
         let inherited = (creator.name.clone(), creator.signals.mask, creator.attributes);
         let thread = self.threads.get_mut(&id)?;
@@ -248,8 +315,12 @@ impl Sys<'_> {
         Some(id)
     }
 
+    pub(super) fn has_room_for_thread(&self) -> bool {
+        self.threads.len() < THREADS_MAX
+    }
+
     pub(super) fn pid(&self) -> usize {
-        FIRST_ID + self.process().main_thread
+        self.process().pid()
     }
 
     pub fn is_last_thread(&self) -> bool {

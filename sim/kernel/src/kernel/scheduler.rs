@@ -1,13 +1,13 @@
 //! Waits, and the choice of the next thread.
 //!
 //! A thread runs until it waits, or until a coin preempts it after a system call. The seed then draws a runnable one:
-//! within an isolated process, or among all other processes together.
+//! among the isolated processes of one host, or among all other processes together.
 
 use mettle_world::stream::Stream;
 use mettle_world::trace::{Event, Kind};
 
 use super::descriptor::ObjectId;
-use super::process::{ProcessId, ThreadId};
+use super::process::{Process, ProcessId, ThreadId};
 use super::{Kernel, Sys, now_ns};
 
 /// Linux's default timer slack (ns). It applies to isolated processes.
@@ -27,14 +27,18 @@ pub enum Wait {
     Time,
     /// A wakeup at this address, with a bit in common with this mask.
     Futex(usize, u32),
+    /// The same in the shared memory with this number, at this offset.
+    SharedFutex(u64, u64, u32),
     /// A change in the readiness of this object.
     Object(ObjectId),
     /// A change in the readiness of any object.
     AnyObject,
     /// The end of this thread.
     Join(ThreadId),
-    /// The end of any file lock of this process.
+    /// The end of any file lock on the host that has this first process.
     FileLock(ProcessId),
+    /// The end or the `exec` of any child of this process.
+    Child(ProcessId),
 }
 
 /// When a wait times out.
@@ -71,10 +75,9 @@ impl Kernel {
 
     /// Returns the stream that schedules `process`.
     pub fn schedule(&mut self, process: ProcessId) -> &mut Stream {
-        match &mut self.processes[process].isolation {
-            Some(own) => own.schedule.at(now_ns()),
-            None => self.schedule.at(now_ns()),
-        }
+        let Process { isolation, socket_owner, .. } = &self.processes[process];
+        let own = isolation.as_ref().and_then(|_| self.machines.get_mut(&socket_owner.host));
+        own.and_then(|it| it.schedule.as_mut()).unwrap_or(&mut self.schedule).at(now_ns())
     }
 
     /// Draws the next thread from the group of `process`. Call [`Kernel::settle`] first.

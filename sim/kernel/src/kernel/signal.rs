@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use mettle_world::trace::Kind;
 
+use super::family::Selection;
 use super::process::{FIRST_ID, ProcessId, ThreadId};
 use super::scheduler::{Deadline, Wait};
 use super::{Failure, Kernel, Outcome, Sys, errno, escape, now_ns};
@@ -12,7 +13,7 @@ use crate::raw::{Arg, Call};
 /// A `siginfo_t`: the signal, an errno, the cause, padding, and the sender's process id.
 pub type SignalInfo = [i32; 32];
 
-const UNBLOCKABLE: u64 = bit(libc::SIGKILL) | bit(libc::SIGSTOP);
+pub(super) const UNBLOCKABLE: u64 = bit(libc::SIGKILL) | bit(libc::SIGSTOP);
 /// The signals whose default action is to do nothing.
 const HARMLESS: u64 =
     bit(libc::SIGCHLD) | bit(libc::SIGCONT) | bit(libc::SIGURG) | bit(libc::SIGWINCH);
@@ -67,8 +68,28 @@ pub enum Delivery {
     Fatal(i32),
 }
 
-/// Undelivered signals, each with its `si_code` and its sender.
-type Pending = BTreeMap<i32, [i32; 2]>;
+/// Where a signal comes from: its `si_code`, and the fields of a `siginfo_t` that depend on that.
+#[derive(Clone, Copy)]
+pub(super) struct Origin {
+    pub(super) code: i32,
+    pub(super) words: [i32; 4],
+}
+
+impl Origin {
+    pub(super) fn sent(code: i32, pid: i32, user: u32) -> Origin {
+        Origin { code, words: [pid, user as i32, 0, 0] }
+    }
+
+    pub(super) fn info(self, signal: i32) -> SignalInfo {
+        let mut info = SignalInfo::default();
+        (info[0], info[2]) = (signal, self.code);
+        info[4..8].copy_from_slice(&self.words);
+        info
+    }
+}
+
+/// Undelivered signals.
+type Pending = BTreeMap<i32, Origin>;
 
 #[derive(Default)]
 pub struct ProcessSignals {
@@ -82,6 +103,25 @@ pub struct ProcessSignals {
 impl ProcessSignals {
     pub(super) fn reset(&mut self, signal: i32) {
         self.actions.insert(signal, Action::DEFAULT);
+    }
+
+    /// Returns those of a new child.
+    pub(super) fn inherited(&self) -> ProcessSignals {
+        ProcessSignals { actions: self.actions.clone(), ..ProcessSignals::default() }
+    }
+
+    /// An `exec` keeps only which signals are ignored.
+    pub(super) fn forget_handlers(&mut self) {
+        for action in self.actions.values_mut() {
+            let handler = if action.has_handler() { Arg::NULL } else { action.handler };
+            *action = Action { handler, ..Action::DEFAULT };
+        }
+    }
+
+    /// Returns whether children that end leave nothing to wait for.
+    pub(super) fn discards_children(&self) -> bool {
+        let action = self.action(libc::SIGCHLD);
+        action.handler == Arg::SIG_IGN || action.flags & libc::SA_NOCLDWAIT != 0
     }
 
     fn action(&self, signal: i32) -> Action {
@@ -114,7 +154,27 @@ impl Kernel {
             format_args!("{} {host}", name(signal)),
         );
         self.wake_task(process);
-        self.post(process, None, signal, [libc::SI_USER, MANAGER])
+        self.post(process, None, signal, Origin::sent(libc::SI_USER, MANAGER, 0))
+    }
+
+    /// Sends a signal for the kernel itself, which does not queue one that is pending already.
+    pub(super) fn post_once(
+        &mut self,
+        process: ProcessId,
+        thread: Option<ThreadId>,
+        signal: i32,
+        origin: Origin,
+    ) {
+        self.wake_task(process);
+        let _ = self.post(process, thread, signal, origin);
+    }
+
+    /// Returns the signals that are pending for a process or for any of its threads.
+    pub(super) fn pending_for(&self, process: ProcessId) -> u64 {
+        let threads = self.threads.values().filter(|it| it.process == process);
+        let all =
+            threads.map(|it| &it.signals.pending).chain([&self.processes[process].signals.pending]);
+        all.flat_map(Pending::keys).fold(0, |set, signal| set | bit(*signal))
     }
 
     fn post(
@@ -122,12 +182,13 @@ impl Kernel {
         process: ProcessId,
         thread: Option<ThreadId>,
         signal: i32,
-        origin: [i32; 2],
+        origin: Origin,
     ) -> Result<(), String> {
         self.uses_signals = true;
+        let cancels = signal == REAL_TIME && self.processes[process].isolation.is_none();
         let signals = &mut self.processes[process].signals;
         let action = signals.action(signal);
-        if signal == REAL_TIME || action.handler == Arg::NULL && STOPPING & bit(signal) != 0 {
+        if cancels || action.handler == Arg::NULL && STOPPING & bit(signal) != 0 {
             return Err(format!(
                 "{} is not simulated: it would stop or cancel a thread",
                 name(signal)
@@ -160,6 +221,7 @@ impl Kernel {
                 name(signal)
             ));
         }
+        self.refresh_signal_readers(process);
         Ok(())
     }
 }
@@ -174,15 +236,12 @@ impl Sys<'_> {
             libc::SYS_rt_sigaction => self.sigaction(a.int(), b, c),
             libc::SYS_rt_sigprocmask => self.sigprocmask(a.int(), b, c),
             libc::SYS_rt_sigpending => a.write(self.pending()).map(|()| 0).map_err(Into::into),
-            libc::SYS_kill if a.int().unsigned_abs() == 1 => {
+            libc::SYS_kill if a.int().unsigned_abs() == 1 && !self.is_isolated() => {
                 escape("other processes are not simulated")
             }
-            libc::SYS_kill if a.int() == 0 || a.int().unsigned_abs() as usize == self.pid() => {
-                self.raise(None, b.int())
-            }
-            libc::SYS_tgkill if a.int() as usize == self.pid() => self.tkill(b, c.int()),
-            libc::SYS_tkill => self.tkill(a, b.int()),
-            libc::SYS_kill | libc::SYS_tgkill => errno(libc::ESRCH),
+            libc::SYS_kill => self.kill_selected(Selection::of(a.int(), self.process()), b.int()),
+            libc::SYS_tgkill => self.by_pid(a.int()).and_then(|id| self.tkill(id, b, c.int())),
+            libc::SYS_tkill => self.tkill(self.process_id(), a, b.int()),
             _ => return None,
         })
     }
@@ -238,27 +297,47 @@ impl Sys<'_> {
         Ok(0)
     }
 
-    fn tkill(&mut self, thread: Arg, signal: i32) -> Outcome {
-        let thread = (thread.int() as usize).wrapping_sub(FIRST_ID);
-        if signal != REAL_TIME
-            && self.threads.get(&thread).is_none_or(|it| it.process != self.process_id())
-        {
+    fn kill_selected(&mut self, selection: Selection, signal: i32) -> Outcome {
+        let own = self.process_id();
+        let mut targets = self.select(own, selection);
+        match selection {
+            Selection::All => targets.retain(|id| *id != own),
+            // Like any `init`, the manager exists, and ignores signals.
+            Selection::One(pid) if pid == MANAGER as usize => return Ok(0),
+            _ => {}
+        }
+        if targets.is_empty() {
             return errno(libc::ESRCH);
         }
-        self.raise(Some(thread), signal)
+        targets.into_iter().try_fold(0, |_, process| self.send_signal(process, None, signal))
     }
 
-    /// Sends a signal to the caller's process, or to one of its threads.
-    pub(super) fn raise(&mut self, thread: Option<ThreadId>, signal: i32) -> Outcome {
+    fn tkill(&mut self, process: ProcessId, thread: Arg, signal: i32) -> Outcome {
+        let thread = (thread.int() as usize).wrapping_sub(FIRST_ID);
+        // Without isolation, glibc cancels a thread by its real id.
+        let cancels = signal == REAL_TIME && !self.is_isolated();
+        if !cancels && self.threads.get(&thread).is_none_or(|it| it.process != process) {
+            return errno(libc::ESRCH);
+        }
+        self.send_signal(process, Some(thread), signal)
+    }
+
+    /// Sends a signal to a process of the caller's host, or to one of its threads.
+    pub(super) fn send_signal(
+        &mut self,
+        process: ProcessId,
+        thread: Option<ThreadId>,
+        signal: i32,
+    ) -> Outcome {
         match signal {
-            0 => Ok(0),
-            1..=64 => {
+            1..=64 if self.processes[process].is_running => {
                 let guest = self.guest;
                 guest.before_raise(self, signal)?;
                 let code = if thread.is_some() { libc::SI_TKILL } else { libc::SI_USER };
-                let (process, origin) = (self.process_id(), [code, self.pid() as i32]);
+                let origin = Origin::sent(code, self.pid() as i32, self.user());
                 self.post(process, thread, signal, origin).map(|()| 0).map_err(Failure::Escape)
             }
+            0..=64 => Ok(0),
             _ => errno(libc::EINVAL),
         }
     }
@@ -324,13 +403,13 @@ impl Sys<'_> {
     }
 
     /// Removes the lowest pending signal of a set.
-    fn take_signal(&mut self, set: u64) -> Option<SignalInfo> {
+    pub(super) fn take_signal(&mut self, set: u64) -> Option<SignalInfo> {
         let signal = (self.pending() & set).trailing_zeros() as i32 + 1;
         let own = self.thread().signals.pending.remove(&signal);
-        let [code, sender] = own.or_else(|| self.process_mut().signals.pending.remove(&signal))?;
-        let mut info = SignalInfo::default();
-        (info[0], info[2], info[4]) = (signal, code, sender);
-        Some(info)
+        let origin = own.or_else(|| self.process_mut().signals.pending.remove(&signal))?;
+        let process = self.process_id();
+        self.refresh_signal_readers(process);
+        Some(origin.info(signal))
     }
 
     /// Takes the mask from before a call that had its own, for [`Sys::next_delivery`].

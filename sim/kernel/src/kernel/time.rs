@@ -2,14 +2,19 @@
 
 use mettle_world::host::Host;
 
+use super::process::{FIRST_ID, ProcessId, ThreadId};
 use super::scheduler::{Deadline, Wait};
-use super::{Kernel, Outcome, Sys, errno, escape};
+use super::{Kernel, Outcome, Sys, errno, escape, now_ns};
 use crate::raw::{Arg, zeroed};
 
 pub(super) const SECOND: u64 = 1_000_000_000;
 
 /// What the monotonic clock reads at the start of a run (ns). Programs subtract durations from it.
 const UPTIME_NS: u64 = 1_000_000 * SECOND;
+/// What it reads when the first process starts after a power loss (ns).
+const BOOT_NS: u64 = 10 * SECOND;
+/// The unit of `times` and of `/proc` (ns).
+pub(super) const TICK_NS: u64 = SECOND / 100;
 
 /// Some calls take no time, such as reading a clock. A thread that makes this many in a row is spinning, and sleeps
 /// for [`SPIN_NS`].
@@ -45,41 +50,40 @@ pub(super) fn timeval(ns: u64) -> libc::timeval {
 enum Clock {
     Wall,
     Monotonic,
-    Process,
-    Thread,
-}
-
-impl Clock {
-    fn of(id: Arg) -> Outcome<Clock> {
-        match id.int() {
-            libc::CLOCK_REALTIME
-            | libc::CLOCK_REALTIME_COARSE
-            | libc::CLOCK_REALTIME_ALARM
-            | libc::CLOCK_TAI => Ok(Clock::Wall),
-            libc::CLOCK_MONOTONIC
-            | libc::CLOCK_MONOTONIC_COARSE
-            | libc::CLOCK_MONOTONIC_RAW
-            | libc::CLOCK_BOOTTIME
-            | libc::CLOCK_BOOTTIME_ALARM => Ok(Clock::Monotonic),
-            libc::CLOCK_PROCESS_CPUTIME_ID => Ok(Clock::Process),
-            libc::CLOCK_THREAD_CPUTIME_ID => Ok(Clock::Thread),
-            ..0 => escape("the CPU clock of a given thread or process is not simulated"),
-            _ => errno(libc::EINVAL),
-        }
-    }
-}
-
-pub(super) fn clock_getres(clock: Arg, resolution: Arg) -> Outcome {
-    Clock::of(clock)?;
-    if resolution != Arg::NULL {
-        resolution.write(timespec(1))?;
-    }
-    Ok(0)
+    /// The monotonic clock, and the time for which the host was suspended.
+    Boot,
+    Process(ProcessId),
+    Thread(ThreadId),
 }
 
 impl Kernel {
     pub(super) fn reading_on(&self, host: Host, is_wall: bool) -> u64 {
-        if is_wall { self.clocks.wall(host) } else { UPTIME_NS + self.clocks.monotonic(host) }
+        if is_wall {
+            return self.clocks.wall(host).saturating_add_signed(self.date_offset_ns);
+        }
+        self.since_boot(host, 0, self.clocks.monotonic(host))
+    }
+
+    /// Returns the reading of `CLOCK_BOOTTIME` (ns).
+    pub(super) fn uptime_ns(&self, host: Host) -> u64 {
+        self.since_boot(host, 1, self.with_suspensions(host))
+    }
+
+    pub(super) fn with_suspensions(&self, host: Host) -> u64 {
+        now_ns().saturating_add_signed(self.clocks.monotonic_error_ns(host))
+    }
+
+    fn since_boot(&self, host: Host, clock: usize, ns: u64) -> u64 {
+        match self.machines.get(&host).and_then(super::machine::Machine::rebooted_ns) {
+            Some(rebooted_ns) => BOOT_NS + ns.saturating_sub(rebooted_ns[clock]),
+            None => UPTIME_NS + ns,
+        }
+    }
+
+    /// A thread uses the CPU only in its system calls, and while it spins.
+    pub(super) fn cpu_ns(&self, process: ProcessId) -> u64 {
+        let threads = self.threads.values().filter(|it| it.process == process);
+        self.processes[process].ended_cpu_ns + threads.map(|it| it.cpu_ns).sum::<u64>()
     }
 }
 
@@ -99,20 +103,61 @@ impl Sys<'_> {
     }
 
     pub(super) fn uptime_seconds(&self) -> i64 {
-        (self.reading(false) / SECOND) as i64
+        (self.uptime_ns(self.host()) / SECOND) as i64
     }
 
-    /// A thread uses the CPU only in its system calls, and while it spins.
-    fn read_clock(&mut self, clock: Clock) -> u64 {
+    fn clock(&self, id: Arg) -> Outcome<Clock> {
+        // A negative id has a complemented process or thread id above three bits, of which this one means a thread.
+        const OF_THREAD: i32 = 4;
+        let owner = !(id.int() >> 3);
+        match id.int() {
+            libc::CLOCK_REALTIME
+            | libc::CLOCK_REALTIME_COARSE
+            | libc::CLOCK_REALTIME_ALARM
+            | libc::CLOCK_TAI => Ok(Clock::Wall),
+            libc::CLOCK_MONOTONIC | libc::CLOCK_MONOTONIC_COARSE | libc::CLOCK_MONOTONIC_RAW => {
+                Ok(Clock::Monotonic)
+            }
+            libc::CLOCK_BOOTTIME | libc::CLOCK_BOOTTIME_ALARM => Ok(Clock::Boot),
+            libc::CLOCK_PROCESS_CPUTIME_ID => Ok(Clock::Process(self.process_id())),
+            libc::CLOCK_THREAD_CPUTIME_ID => Ok(Clock::Thread(self.me)),
+            id @ ..0 if id & OF_THREAD == 0 => {
+                self.by_pid(owner).map(Clock::Process).or(errno(libc::EINVAL))
+            }
+            ..0 if owner == 0 => Ok(Clock::Thread(self.me)),
+            ..0 => {
+                let mut own = self.threads.iter().filter(|(_, it)| it.process == self.process_id());
+                let found =
+                    own.find(|(id, it)| [FIRST_ID + **id, it.real_id].contains(&(owner as usize)));
+                found.map_or_else(|| errno(libc::EINVAL), |(id, _)| Ok(Clock::Thread(*id)))
+            }
+            _ => errno(libc::EINVAL),
+        }
+    }
+
+    fn read_clock(&self, clock: Clock) -> u64 {
         match clock {
             Clock::Wall => self.reading(true),
             Clock::Monotonic => self.reading(false),
-            Clock::Thread => self.thread().cpu_ns,
-            Clock::Process => {
-                let threads = self.threads.values().filter(|it| it.process == self.process_id());
-                self.process().ended_cpu_ns + threads.map(|it| it.cpu_ns).sum::<u64>()
-            }
+            Clock::Boot => self.uptime_ns(self.host()),
+            Clock::Thread(id) => self.threads[&id].cpu_ns,
+            Clock::Process(id) => self.cpu_ns(id),
         }
+    }
+
+    pub(super) fn clock_getres(&self, clock: Arg, resolution: Arg) -> Outcome {
+        self.clock(clock)?;
+        if resolution != Arg::NULL {
+            resolution.write(timespec(1))?;
+        }
+        Ok(0)
+    }
+
+    pub(super) fn times(&self, buffer: Arg) -> Outcome {
+        if buffer != Arg::NULL {
+            buffer.write([self.cpu_ns(self.process_id()) / TICK_NS, 0, 0, 0])?;
+        }
+        Ok((self.reading(false) / TICK_NS) as usize)
     }
 
     pub fn count_free_call(&mut self) {
@@ -132,7 +177,7 @@ impl Sys<'_> {
     }
 
     pub(super) fn clock_gettime(&mut self, clock: Arg, time: Arg) -> Outcome {
-        time.write(timespec(self.read_clock(Clock::of(clock)?)))?;
+        time.write(timespec(self.read_clock(self.clock(clock)?)))?;
         Ok(0)
     }
 
@@ -155,8 +200,8 @@ impl Sys<'_> {
     pub(super) fn getrusage(&mut self, who: i32, buffer: Arg) -> Outcome {
         let mut usage: libc::rusage = zeroed();
         usage.ru_utime = timeval(match who {
-            libc::RUSAGE_SELF => self.read_clock(Clock::Process),
-            libc::RUSAGE_THREAD => self.read_clock(Clock::Thread),
+            libc::RUSAGE_SELF => self.cpu_ns(self.process_id()),
+            libc::RUSAGE_THREAD => self.thread().cpu_ns,
             libc::RUSAGE_CHILDREN => 0,
             _ => return errno(libc::EINVAL),
         });
@@ -182,17 +227,14 @@ impl Sys<'_> {
         time: Arg,
         remainder: Arg,
     ) -> Outcome {
-        let is_wall = match Clock::of(clock)? {
-            Clock::Wall => true,
-            Clock::Monotonic => false,
-            Clock::Process | Clock::Thread => {
-                return escape("sleeping on a CPU clock is not simulated");
-            }
-        };
+        let clock = self.clock(clock)?;
+        if matches!(clock, Clock::Process(_) | Clock::Thread(_)) {
+            return escape("sleeping on a CPU clock is not simulated");
+        }
         let (ns, begun_ns) = (nanoseconds(time)?, self.reading(false));
         let is_absolute = flags.int() & libc::TIMER_ABSTIME != 0;
         let deadline = if is_absolute {
-            self.when(ns, is_wall)
+            self.after(ns.saturating_sub(self.read_clock(clock)))
         } else {
             let overrun_ns = self.draw_overrun(ns);
             self.after(ns + overrun_ns)

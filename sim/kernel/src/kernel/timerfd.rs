@@ -1,7 +1,8 @@
-//! Timers that are read through a descriptor. They follow the faults of their host's clock.
+//! Timers, and the descriptors through which they are read. They follow the faults of their host's clock.
 
 use mettle_world::host::Host;
 
+use super::alarm::Alarm;
 use super::descriptor::{CREATION_FLAGS, Kind, ObjectId};
 use super::io::Buffers;
 use super::poll::{READABLE, Readiness};
@@ -12,17 +13,35 @@ use crate::raw::Arg;
 #[derive(Clone, Copy)]
 pub(super) struct Timer {
     host: Host,
-    is_realtime: bool,
+    /// One of the `CLOCK_` constants.
+    clock: i32,
+    /// The signal that it sends, if it has no descriptor.
+    pub(super) alarm: Option<Alarm>,
     /// Whether `due_ns` is on the wall clock. A relative timer ignores the steps of that clock.
     is_wall: bool,
     /// The clock's reading at the first expiry that has not been read (ns).
-    due_ns: Option<u64>,
+    pub(super) due_ns: Option<u64>,
     interval_ns: u64,
 }
 
 impl Timer {
+    /// Creates a timer that is not set.
+    pub(super) fn new(host: Host, clock: i32) -> Outcome<Timer> {
+        use libc::{
+            CLOCK_BOOTTIME, CLOCK_BOOTTIME_ALARM, CLOCK_MONOTONIC, CLOCK_REALTIME,
+            CLOCK_REALTIME_ALARM,
+        };
+        let clock = match clock {
+            CLOCK_REALTIME | CLOCK_REALTIME_ALARM => CLOCK_REALTIME,
+            CLOCK_BOOTTIME | CLOCK_BOOTTIME_ALARM => CLOCK_BOOTTIME,
+            CLOCK_MONOTONIC => CLOCK_MONOTONIC,
+            _ => return errno(libc::EINVAL),
+        };
+        Ok(Timer { host, clock, alarm: None, is_wall: false, due_ns: None, interval_ns: 0 })
+    }
+
     /// Returns the number of expiries when the clock reads `ns`, and its reading at the next.
-    fn expiries(&self, ns: u64) -> (u64, Option<u64>) {
+    pub(super) fn expiries(&self, ns: u64) -> (u64, Option<u64>) {
         match (self.due_ns.and_then(|due_ns| ns.checked_sub(due_ns)), self.interval_ns) {
             (None, _) => (0, self.due_ns),
             (Some(_), 0) => (1, None),
@@ -48,9 +67,63 @@ impl Kernel {
     }
 
     /// Returns a timer, and the reading of its clock (ns).
-    fn timer(&mut self, id: ObjectId) -> Outcome<(Timer, u64)> {
+    pub(super) fn timer(&mut self, id: ObjectId) -> Outcome<(Timer, u64)> {
         let Kind::Timer(timer) = self.get(id)?.kind else { return errno(libc::EINVAL) };
         Ok((timer, self.reading_on(timer.host, timer.is_wall)))
+    }
+
+    /// Returns a timer's interval, and the time until it next expires or 0 (ns).
+    pub(super) fn timer_setting(&mut self, id: ObjectId) -> Outcome<[u64; 2]> {
+        let (timer, ns) = self.timer(id)?;
+        Ok([timer.interval_ns, timer.expiries(ns).1.map_or(0, |due_ns| due_ns - ns)])
+    }
+
+    /// Sets a timer's interval and its first expiry (ns). An expiry of 0 stops it.
+    pub(super) fn set_timer(
+        &mut self,
+        id: ObjectId,
+        [interval_ns, ns]: [u64; 2],
+        is_absolute: bool,
+    ) -> Outcome {
+        let (timer, _) = self.timer(id)?;
+        let (is_wall, monotonic_ns) = (
+            timer.clock == libc::CLOCK_REALTIME && is_absolute,
+            self.reading_on(timer.host, false),
+        );
+        let due_ns = (ns > 0).then(|| match (is_absolute, timer.clock) {
+            (false, _) => monotonic_ns.saturating_add(ns),
+            (true, libc::CLOCK_BOOTTIME) => {
+                ns.saturating_sub(self.uptime_ns(timer.host) - monotonic_ns)
+            }
+            (true, _) => ns,
+        });
+        let object = self.get(id)?;
+        (object.kind, object.ready) =
+            (Kind::Timer(Timer { is_wall, due_ns, interval_ns, ..timer }), 0);
+        self.refresh(id);
+        Ok(0)
+    }
+
+    /// Stores a timer's setting as an `itimerspec`.
+    pub(super) fn write_timer_setting(&mut self, id: ObjectId, setting: Arg) -> Outcome {
+        for (index, ns) in self.timer_setting(id)?.into_iter().enumerate() {
+            setting.at::<libc::timespec>(index).write(timespec(ns))?;
+        }
+        Ok(0)
+    }
+
+    /// Sets a timer from the `itimerspec` at `new`, and stores the previous one at `old` unless that is null.
+    pub(super) fn exchange_timer_setting(
+        &mut self,
+        id: ObjectId,
+        is_absolute: bool,
+        [new, old]: [Arg; 2],
+    ) -> Outcome {
+        let setting = [nanoseconds(new)?, nanoseconds(new.at::<libc::timespec>(1))?];
+        if old != Arg::NULL {
+            self.write_timer_setting(id, old)?;
+        }
+        self.set_timer(id, setting, is_absolute)
     }
 
     pub(super) fn read_timer(&mut self, id: ObjectId, buffers: &Buffers) -> Outcome {
@@ -68,13 +141,10 @@ impl Kernel {
 
 impl Sys<'_> {
     pub(super) fn timerfd_create(&mut self, clock: i32, flags: i32) -> Outcome {
-        let is_realtime = match (clock, flags & !CREATION_FLAGS) {
-            (libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_ALARM, 0) => true,
-            (libc::CLOCK_MONOTONIC | libc::CLOCK_BOOTTIME | libc::CLOCK_BOOTTIME_ALARM, 0) => false,
-            _ => return errno(libc::EINVAL),
-        };
-        let timer =
-            Timer { host: self.host(), is_realtime, is_wall: false, due_ns: None, interval_ns: 0 };
+        if flags & !CREATION_FLAGS != 0 {
+            return errno(libc::EINVAL);
+        }
+        let timer = Timer::new(self.host(), clock)?;
         let fd = self.add(Kind::Timer(timer), libc::O_RDWR | flags)?;
         let id = self.object(fd as i32)?;
         self.timers.insert(id);
@@ -83,35 +153,20 @@ impl Sys<'_> {
 
     pub(super) fn timerfd_gettime(&mut self, fd: i32, setting: Arg) -> Outcome {
         let id = self.object(fd)?;
-        let (timer, ns) = self.timer(id)?;
-        setting.write(timespec(timer.interval_ns))?;
-        setting
-            .at::<libc::timespec>(1)
-            .write(timespec(timer.expiries(ns).1.map_or(0, |due_ns| due_ns - ns)))?;
-        Ok(0)
+        self.write_timer_setting(id, setting)
     }
 
     pub(super) fn timerfd_settime(&mut self, fd: i32, flags: i32, new: Arg, old: Arg) -> Outcome {
-        let (id, interval_ns, ns) =
-            (self.object(fd)?, nanoseconds(new)?, nanoseconds(new.at::<libc::timespec>(1))?);
-        let ((timer, _), is_absolute) = (self.timer(id)?, flags & libc::TFD_TIMER_ABSTIME != 0);
-        let is_wall = timer.is_realtime && is_absolute;
+        let (id, is_absolute) = (self.object(fd)?, flags & libc::TFD_TIMER_ABSTIME != 0);
+        let is_wall = self.timer(id)?.0.clock == libc::CLOCK_REALTIME && is_absolute;
         match flags & !libc::TFD_TIMER_ABSTIME {
             libc::TFD_TIMER_CANCEL_ON_SET if is_wall => {
-                return escape("TFD_TIMER_CANCEL_ON_SET is not simulated");
+                escape("TFD_TIMER_CANCEL_ON_SET is not simulated")
             }
-            0 | libc::TFD_TIMER_CANCEL_ON_SET => {}
-            _ => return errno(libc::EINVAL),
+            0 | libc::TFD_TIMER_CANCEL_ON_SET => {
+                self.exchange_timer_setting(id, is_absolute, [new, old])
+            }
+            _ => errno(libc::EINVAL),
         }
-        if old != Arg::NULL {
-            self.timerfd_gettime(fd, old)?;
-        }
-        let origin_ns = if is_absolute { 0 } else { self.reading_on(timer.host, false) };
-        let due_ns = (ns > 0).then(|| origin_ns.saturating_add(ns));
-        let object = self.get(id)?;
-        (object.kind, object.ready) =
-            (Kind::Timer(Timer { is_wall, due_ns, interval_ns, ..timer }), 0);
-        self.refresh(id);
-        Ok(0)
     }
 }

@@ -14,13 +14,14 @@ pub fn reject(number: c_long) -> Outcome {
     let reason = match name {
         "io_uring_setup" | "io_uring_enter" => "io_uring would use the real disk and network",
         "io_setup" => "asynchronous I/O would use the real disk",
-        "clone" | "fork" | "vfork" => "a child process would run outside the simulation",
-        "execve" | "execveat" => "another program would run outside the simulation",
+        "clone" | "fork" | "vfork" => "a child process needs `.isolated()`",
+        "execve" | "execveat" => "another program needs `.isolated()`",
         "mknod" | "mknodat" => "the simulated disk has no named pipes or devices",
         _ if name.ends_with("xattr") => "the simulated disk has no extended attributes",
         "inotify_init" | "inotify_init1" => "file notifications are not simulated",
-        "signalfd" | "signalfd4" => "use a handler or sigwait",
-        "alarm" | "setitimer" | "timer_create" => "use a thread that sleeps",
+        "signalfd" | "signalfd4" | "alarm" | "setitimer" | "timer_create" | "shmget" => {
+            "it needs `.isolated()`"
+        }
         _ => return escape(format!("system call {number} is not simulated")),
     };
     escape(format!("{name} is not simulated: {reason}"))

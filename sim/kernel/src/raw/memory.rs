@@ -86,7 +86,7 @@ macro_rules! plain {
     ($($type:ty),*) => { $(unsafe impl Plain for $type {})* };
 }
 plain!(u8, u16, i32, u32, i64, u64, [i32; 2], [u64; 2], Arg, [Arg; 2], [Arg; 7]);
-plain!([i32; 32], [u64; 3], [u64; 4], [u64; 14], [Arg; 4]);
+plain!([i32; 5], [i32; 32], [u64; 3], [u64; 4], [u64; 14], [Arg; 4]);
 plain!(
     libc::timespec,
     libc::timeval,
@@ -195,11 +195,16 @@ impl Arg {
 
     /// Reads a NUL-terminated string. It may stop after `PATH_MAX` bytes.
     pub fn string(self) -> io::Result<Vec<u8>> {
+        self.string_within(libc::PATH_MAX as usize)
+    }
+
+    /// Like [`Arg::string`], with another limit.
+    pub(crate) fn string_within(self, limit: usize) -> io::Result<Vec<u8>> {
         // An aligned chunk does not reach into the next page, which may be unmapped.
         const CHUNK: usize = 256;
         if remote().is_some() {
             let mut text = Vec::new();
-            while !text.contains(&0) && text.len() < libc::PATH_MAX as usize {
+            while !text.contains(&0) && text.len() < limit {
                 let rest = self.at::<u8>(text.len());
                 rest.read_into(CHUNK - rest.0 % CHUNK, &mut text)?;
             }

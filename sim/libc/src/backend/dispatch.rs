@@ -4,7 +4,9 @@ use std::backtrace::Backtrace;
 use std::fs::File;
 use std::os::fd::AsRawFd;
 
-use mettle_kernel::{Arg, Call, Event, Failure, Guest, Outcome, Sys, errno, escape, unsupported};
+use mettle_kernel::{
+    Arg, Call, Event, Failure, Guest, Outcome, Sink, Sys, errno, escape, unsupported,
+};
 
 use super::{
     HARNESS, end, end_with_escape, enter, output, panic, scheduler, shared_statics, signal,
@@ -100,7 +102,7 @@ impl Guest for InProcess {
         self.forward(call.with_mapped_file(read_only.as_raw_fd()))
     }
 
-    fn print(&self, sys: &Sys, bytes: &[u8]) {
+    fn print(&self, sys: &Sys, _: Sink, bytes: &[u8]) {
         output::print(sys.host(), String::from_utf8_lossy(bytes).into_owned());
     }
 

@@ -23,6 +23,7 @@ pub(crate) mod traced;
 pub(crate) mod wakeups;
 
 use std::backtrace::Backtrace;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, mpsc};
 
 use mettle_kernel::process::{FIRST_ID, ProcessId, ThreadId};
@@ -43,6 +44,11 @@ const HARNESS: ThreadId = 0;
 static KERNEL: OnceLock<Arc<KernelLock>> = OnceLock::new();
 /// Receives the result of the run. The first one counts.
 static END: OnceLock<mpsc::Sender<Result<(), Escape>>> = OnceLock::new();
+
+/// The real paths that every process may read.
+static READABLE: OnceLock<Vec<PathBuf>> = OnceLock::new();
+/// The computations before which a thread of a command sleeps.
+pub(crate) static DELAYS: Mutex<Vec<[u64; 2]>> = Mutex::new(Vec::new());
 
 pub(crate) const HANDLERS: Handlers = Handlers {
     call: dispatch::call,
@@ -68,7 +74,7 @@ pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>
         .set(KernelLock::new(streams, net, disk, Clocks::new(now, trace.clone()), trace).into())
         .ok()?;
     let mut kernel = lock();
-    kernel.share_real_paths(&readable);
+    kernel.share_real_paths(READABLE.get_or_init(|| readable));
     kernel.on_real_machine = |work| raw::forwarding(work);
     threads::add_harness(&mut kernel);
     Some(ended)

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use mettle_kernel::Event;
+use mettle_kernel::{Event, Notice};
 use mettle_world::host::Host;
 
 use super::{locked, now_ns};
@@ -17,6 +17,10 @@ type Observer = Box<dyn FnMut(Host, Result<Event, Exit>) + Send>;
 /// The same for what a process prints.
 type Reader = Box<dyn FnMut(Host, &str) + Send>;
 
+/// The same for the notices of commands.
+type Listener = Box<dyn FnMut(Host, Notice<'_>) + Send>;
+
+pub(crate) static LISTENER: Mutex<Option<Listener>> = Mutex::new(None);
 static READER: Mutex<Option<Reader>> = Mutex::new(None);
 static OBSERVER: Mutex<Option<Observer>> = Mutex::new(None);
 /// The lines, and their size in bytes.

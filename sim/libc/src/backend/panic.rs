@@ -57,7 +57,7 @@ pub(super) fn forget(thread: ThreadId) {
 }
 
 /// Begins a system call, which shows whether an earlier panic is over.
-pub(super) fn begin_call(sys: &mut Sys, number: c_long) {
+pub(crate) fn begin_call(sys: &mut Sys, number: c_long) {
     sys.begin_call(number);
     if !std::thread::panicking() {
         forget(sys.me);

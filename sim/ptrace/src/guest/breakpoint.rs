@@ -10,7 +10,7 @@ use crate::tracee::{Event, Tracee};
 
 const INT3: u8 = 0xcc;
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Breakpoints {
     /// The original byte at each address.
     replaced: BTreeMap<u64, u8>,

@@ -2,7 +2,7 @@
 
 use libc::user_regs_struct as Registers;
 use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::RngCore;
+use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 use super::SignalInfo;
 use crate::raw::vdso::SharedPage;
@@ -52,6 +52,10 @@ pub(super) struct Cpu {
 impl Cpu {
     pub(super) fn new(steps: ChaCha8Rng) -> Cpu {
         Cpu { steps, counter: 0 }
+    }
+
+    pub(super) fn fork(&mut self) -> Cpu {
+        Cpu { steps: ChaCha8Rng::seed_from_u64(self.steps.next_u64()), counter: self.counter }
     }
 
     /// Returns false, and changes nothing, if the instruction needs a clock read and none is left.

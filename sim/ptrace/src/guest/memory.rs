@@ -7,6 +7,15 @@ use crate::error::{BadAddress, Error, Result};
 use crate::raw::vdso::{RESERVED, SCRATCH};
 
 const HEAP_FLAGS: i32 = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_FIXED;
+/// The advice that changes what the process or a child of it reads.
+const EFFECTIVE_ADVICE: [i32; 6] = [
+    libc::MADV_DONTNEED,
+    libc::MADV_REMOVE,
+    libc::MADV_DONTFORK,
+    libc::MADV_DOFORK,
+    libc::MADV_WIPEONFORK,
+    libc::MADV_KEEPONFORK,
+];
 const HUGE_PAGE: u64 = 2 << 20;
 
 impl Guest {
@@ -41,6 +50,15 @@ impl Guest {
         is_writable: bool,
         mut args: [u64; 6],
     ) -> Result<i64> {
+        let fd = self.open(file, is_writable)?;
+        args[4] = fd;
+        let result = self.mmap(args);
+        self.tracee.require("close a mapped file", libc::SYS_close, &[fd])?;
+        result
+    }
+
+    /// Gives the real process a descriptor for a file of the supervisor.
+    pub(super) fn open(&mut self, file: BorrowedFd<'_>, is_writable: bool) -> Result<u64> {
         let path = format!("/proc/{}/fd/{}\0", std::process::id(), file.as_raw_fd());
         let mode = if is_writable { libc::O_RDWR } else { libc::O_RDONLY };
         self.write(SCRATCH, path.as_bytes()).or(Err(Error::Lost))?;
@@ -48,10 +66,7 @@ impl Guest {
             self.tracee.require("open a file to map", libc::SYS_open, &[SCRATCH, mode as u64])?;
         // The path differs between runs.
         self.write(SCRATCH, &[0; 64])?;
-        args[4] = fd;
-        let result = self.mmap(args);
-        self.tracee.require("close a mapped file", libc::SYS_close, &[fd])?;
-        result
+        Ok(fd)
     }
 
     pub(super) fn manage_memory(&mut self, Call { number, args }: Call) -> Result<Option<i64>> {
@@ -61,9 +76,7 @@ impl Guest {
                 return self.mmap(args).map(Some);
             }
             // Other advice need not change any contents, and MADV_FREE would do so when real memory is short.
-            libc::SYS_madvise
-                if ![libc::MADV_DONTNEED, libc::MADV_REMOVE].contains(&(third as i32)) =>
-            {
+            libc::SYS_madvise if !EFFECTIVE_ADVICE.contains(&(third as i32)) => {
                 let is_known = matches!(third as i32, 0..=3 | 8..=23);
                 return Ok(Some(if is_known { 0 } else { -i64::from(libc::EINVAL) }));
             }

@@ -2,6 +2,7 @@
 
 mod breakpoint;
 mod cpu;
+mod fork;
 mod memory;
 mod shortcut;
 mod signal;
@@ -139,7 +140,7 @@ impl Guest {
                 // The buffer for an answer is invalid, so the call is made after all.
                 Event::Fault { .. } if registers.rip == vdso::COPY => registers.rip = vdso::MISS,
                 Event::Fault { signal, code, address } => {
-                    let info = SignalInfo { signal, code, detail: address };
+                    let info = SignalInfo::new(signal, code, address);
                     let Some(instruction) = Instruction::trapped(&self.tracee, registers, info)
                     else {
                         return Ok(Stop::Fault(info));
@@ -232,9 +233,16 @@ impl Guest {
         stack: u64,
         tls: Option<u64>,
     ) -> Result<ThreadId> {
+        let child = self.copy_thread(parent, stack, tls)?;
+        self.newest.0 += 1;
+        self.threads.0.insert(self.newest, child);
+        Ok(self.newest)
+    }
+
+    fn copy_thread(&mut self, parent: ThreadId, stack: u64, tls: Option<u64>) -> Result<Thread> {
         self.unload()?;
         let Thread { registers, vectors, .. } = self.threads.get(parent);
-        let child = Thread {
+        Ok(Thread {
             registers: Registers {
                 rax: 0,
                 rsp: if stack == 0 { registers.rsp } else { stack },
@@ -243,10 +251,7 @@ impl Guest {
             },
             vectors: vectors.clone(),
             signals: signal::ThreadSignals::default(),
-        };
-        self.newest.0 += 1;
-        self.threads.0.insert(self.newest, child);
-        Ok(self.newest)
+        })
     }
 
     /// Forgets a thread that has exited.

@@ -57,16 +57,18 @@ pub struct SignalInfo {
     pub code: i32,
     /// The address of a fault, or the sender as `si_pid | si_uid << 32`.
     pub detail: u64,
+    /// The next word: the status of a child, or the value of a timer.
+    pub value: u64,
 }
 
 impl SignalInfo {
     /// Describes a signal.
     pub const fn new(signal: i32, code: i32, detail: u64) -> SignalInfo {
-        SignalInfo { signal, code, detail }
+        SignalInfo { signal, code, detail, value: 0 }
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct ThreadSignals {
     /// The alternate stack, which is empty if disabled.
     stack: Range<u64>,
@@ -123,10 +125,11 @@ impl Guest {
         }
         frame[GENERAL + libc::REG_CSGSFS as usize] = r.cs | r.ss << 48;
         (frame[VECTORS_POINTER], frame[MASK]) = (address_of(VECTORS), mask);
-        frame[INFO..INFO + 3].copy_from_slice(&[
+        frame[INFO..INFO + 4].copy_from_slice(&[
             info.signal as u64,
             (info.code as u32).into(),
             info.detail,
+            info.value,
         ]);
         let mut frame = frame.map(u64::to_le_bytes);
         copy_portable(&thread.vectors, frame[VECTORS..].as_flattened_mut());

@@ -114,21 +114,21 @@ fn configure(tracee: &mut Tracee) -> Result<Support> {
     tracee.write(vdso::SCRATCH, b"mettle-guest\0")?;
     tracee.require("name it", libc::SYS_prctl, &[libc::PR_SET_NAME as u64, vdso::SCRATCH])?;
 
-    // With the timer in the guest, the supervisor needs no thread, signal or clock to interrupt it.
-    let tick_us = TICK.as_micros() as u64;
-    tracee.write_words(vdso::SCRATCH, [0, tick_us, 0, tick_us])?;
-    tracee.require(
-        "start its timer",
-        libc::SYS_setitimer,
-        &[libc::ITIMER_PROF as u64, vdso::SCRATCH],
-    )?;
-
+    start_timer(tracee)?;
     tracee.require(
         "trap rdtsc",
         libc::SYS_prctl,
         &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64],
     )?;
     Ok(Support { fixes_cpu: tracee.call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, 0])? == 0 })
+}
+
+/// With the timer in the guest, the supervisor needs no thread, signal or clock to interrupt it.
+pub(super) fn start_timer(tracee: &mut Tracee) -> Result<()> {
+    let tick_us = TICK.as_micros() as u64;
+    tracee.write_words(vdso::SCRATCH, [0, tick_us, 0, tick_us])?;
+    let args = [libc::ITIMER_PROF as u64, vdso::SCRATCH];
+    tracee.require("start its timer", libc::SYS_setitimer, &args).map(drop)
 }
 
 /// Returns the program's entry point.

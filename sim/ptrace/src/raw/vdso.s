@@ -87,7 +87,7 @@ mettle_ptrace_vdso:
     je 2f
 .endr
     mov r9d, {monotonic}
-.irp id, 1, 4, 6, 7                             # MONOTONIC, its RAW and COARSE forms, and BOOTTIME
+.irp id, 1, 4, 6                                # MONOTONIC, and its RAW and COARSE forms
     cmp edi, \id
     je 2f
 .endr

@@ -172,6 +172,15 @@ impl Volume {
         self.next_file = self.next_file.max(highest + 1);
     }
 
+    /// Replaces the disk's contents with a durable copy of `source`, for a process that has not used the disk yet. The
+    /// root directory becomes private to `user`, unless that is root.
+    pub fn install(&mut self, now_ns: u64, source: &Volume, user: u32) {
+        let is_running = std::mem::take(&mut self.running);
+        self.owner = (user != 0).then_some(user);
+        self.roll_back(now_ns, &source.snapshot());
+        self.running = is_running;
+    }
+
     /// Deletes the files and directories in `class`.
     pub fn lose(&mut self, now_ns: u64, class: FileClass) {
         assert!(!self.running, "cannot delete files from a disk while its process is running");

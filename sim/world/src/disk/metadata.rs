@@ -21,6 +21,16 @@ impl Volume {
         self.wall_ns = wall_ns.into();
     }
 
+    /// Sets the user and the group that own later files.
+    pub fn set_creator(&mut self, creator: [u32; 2]) {
+        self.creator = creator;
+    }
+
+    /// Returns whether the root directory has no entry.
+    pub fn is_empty(&self) -> bool {
+        self.names.children(FileId::ROOT).next().is_none()
+    }
+
     /// Returns the file that has this name.
     pub fn lookup(&self, name: &Name) -> Option<FileId> {
         self.names.get(name)

@@ -122,8 +122,8 @@ impl Volume {
             NewFile::Directory => "create_dir",
             NewFile::Symlink(_) => "symlink",
         };
-        let (parent, mut access) =
-            (self.access(name.directory), Access { mode, user: 0, group: 0 });
+        let [user, group] = self.creator;
+        let (parent, mut access) = (self.access(name.directory), Access { mode, user, group });
         if parent.mode & SET_GROUP != 0 {
             access.group = parent.group;
             access.mode |= if new == NewFile::Directory { SET_GROUP } else { 0 };

@@ -81,6 +81,10 @@ pub struct Volume {
     pub(super) mirrors: BTreeMap<FileId, Arc<dyn Mirror>>,
     /// The time for timestamps, in nanoseconds since the Unix epoch.
     pub(super) wall_ns: i128,
+    /// The user and the group that own new files.
+    pub(super) creator: [u32; 2],
+    /// The owner of the root directory, unless that is root.
+    pub(super) owner: Option<u32>,
     pub(super) last_loss: LossReport,
     pub(super) incarnation: u64,
     pub(super) running: bool,
@@ -146,6 +150,8 @@ impl Volume {
             set_aside: None,
             mirrors: BTreeMap::new(),
             wall_ns: Times::default().created,
+            creator: [0; 2],
+            owner: None,
             last_loss: LossReport::default(),
             incarnation: 0,
             running: false,
@@ -204,9 +210,9 @@ impl Volume {
     }
 
     pub(super) fn add_root(&mut self, mode: u32) {
-        self.add_file(FileId::ROOT, FileClass::State, Access { mode, user: 0, group: 0 })
-            .label
-            .push('.');
+        let (mode, user) = self.owner.map_or((mode, 0), |user| (0o700, user));
+        let access = Access { mode, user, group: user };
+        self.add_file(FileId::ROOT, FileClass::State, access).label.push('.');
     }
 
     pub(super) fn next_id(&mut self, is_directory: bool) -> FileId {

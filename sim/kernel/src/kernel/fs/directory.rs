@@ -3,15 +3,24 @@
 use libc::{RENAME_EXCHANGE, RENAME_NOREPLACE};
 use mettle_world::disk::{Caller, Completion, Listed, Name, NewFile, Volume};
 
-use super::metadata::inode_number;
+use super::metadata::{identity, inode_number, with_sockets};
 use super::mount::Node;
 use super::path::{At, Place, Resolved};
+use crate::kernel::descriptor::ObjectId;
 use crate::kernel::{Outcome, Sys, errno, escape};
 use crate::outcome::Event;
 use crate::raw::Arg;
 
 /// The size of a `linux_dirent64` without its name: inode, offset, length and type.
 const ENTRY_BYTES: usize = 8 + 8 + 2 + 1;
+
+/// A `linux_dirent64`.
+struct Entry {
+    inode: u64,
+    position: u64,
+    kind: u8,
+    name: Vec<u8>,
+}
 
 impl Sys<'_> {
     fn change_name<T>(
@@ -31,23 +40,48 @@ impl Sys<'_> {
         {
             return self.refuse_change(path);
         }
+        if resolved.found.is_none() && resolved.parent.node().is_none() {
+            return self.changeable(&resolved.parent).and(errno(libc::ENOENT));
+        }
         Ok(resolved)
     }
 
     fn new_name(&mut self, at: At, is_directory: bool) -> Outcome<(usize, Name)> {
         let resolved = self.resolve(at, &|_| false)?;
+        self.vacancy(resolved, is_directory)
+    }
+
+    fn vacancy(&mut self, resolved: Resolved, is_directory: bool) -> Outcome<(usize, Name)> {
         match (&resolved.found, resolved.entry()) {
             (Some(place @ Place::Outside(path)), _) if self.stat(place).is_err() => {
                 self.refuse_change(path)
             }
             (Some(_), _) => errno(libc::EEXIST),
             (None, Some(entry)) if is_directory || !resolved.has_slash => Ok(entry),
-            (None, _) => errno(libc::ENOENT),
+            (None, _) => self.changeable(&resolved.parent).and(errno(libc::ENOENT)),
         }
     }
 
+    /// Creates the name of a Unix socket. On the disk it is an empty file, whose mode has the socket's type.
+    pub(in crate::kernel) fn create_socket_file(&mut self, path: &[u8]) -> Outcome<Node> {
+        let resolved = self.resolve_text(libc::AT_FDCWD, path, &|_| false)?;
+        if resolved.found.is_some() {
+            return errno(libc::EADDRINUSE);
+        }
+        let ((mount, name), mode) =
+            (self.vacancy(resolved, false)?, libc::S_IFSOCK | self.masked(0o777));
+        let created = self
+            .issue(mount, |volume, caller| volume.create_at(caller, name, NewFile::Regular, mode));
+        Ok(Node { mount, file: self.complete(mount, Some(Event::NameChanged), created)? })
+    }
+
+    pub(in crate::kernel) fn find_socket_file(&mut self, path: &[u8]) -> Outcome<Node> {
+        let place = self.resolve_text(libc::AT_FDCWD, path, &|_| true)?.existing()?;
+        place.node().map_or_else(|| errno(libc::ECONNREFUSED), Ok)
+    }
+
     pub(super) fn mkdir(&mut self, at: At, mode: Arg) -> Outcome {
-        let ((mount, name), mode) = (self.new_name(at, true)?, self.masked(mode) & 0o1777);
+        let ((mount, name), mode) = (self.new_name(at, true)?, self.masked(mode.int()) & 0o1777);
         self.change_name(mount, |volume, caller| {
             volume.create_at(caller, name, NewFile::Directory, mode)
         })
@@ -126,37 +160,69 @@ impl Sys<'_> {
         if opened.kind != libc::S_IFDIR {
             return errno(libc::ENOTDIR);
         }
-        let Place::Inside(Node { mount, file }) = opened.place else {
-            return escape("a real directory cannot be listed");
+        let (mount, file) = match &opened.place {
+            &Place::Inside(Node { mount, file }) => (mount, file),
+            Place::Outside(path) => {
+                let names =
+                    self.list_outside(path)?.into_iter().zip(1..).skip(opened.offset as usize);
+                let entries = names.map(|(name, position)| {
+                    let inode = identity(&Place::Outside(format!("{path}/{name}"))).1;
+                    Entry { inode, position, kind: libc::DT_UNKNOWN, name: name.into() }
+                });
+                let bytes = self.pack(opened.id, entries, capacity)?;
+                buffer.write_bytes(&bytes)?;
+                return Ok(bytes.len());
+            }
+            Place::Anonymous(_) => return errno(libc::ENOTDIR),
         };
-        let listed = self.issue(mount, |volume, caller| {
+        let (listed, entries) = self.issue(mount, |volume, caller| {
             volume.record_read(file);
-            volume.list_after(caller, file, opened.offset)
+            let listed = volume.list_after(caller, file, opened.offset);
+            let entries =
+                listed.result.iter().flatten().map(|Listed { position, name, file, .. }| {
+                    let kind =
+                        volume.metadata(*file).map_or(0, |it| with_sockets(it).kind >> 12) as u8;
+                    Entry {
+                        inode: inode_number(*file),
+                        position: *position,
+                        kind,
+                        name: name.clone(),
+                    }
+                });
+            let entries: Vec<Entry> = entries.collect();
+            (listed, entries)
         });
-        let mut bytes = Vec::new();
-        for Listed { position, name, file, is_symlink, .. } in listed.result.iter().flatten() {
-            let len = (ENTRY_BYTES + name.len() + 1).next_multiple_of(8);
-            let end = bytes.len() + len;
-            let kind = match is_symlink {
-                _ if end > capacity && bytes.is_empty() => return errno(libc::EINVAL),
-                _ if end > capacity => break,
-                true => libc::DT_LNK,
-                false if file.is_directory() => libc::DT_DIR,
-                false => libc::DT_REG,
-            };
-            let fields: [&[u8]; 5] = [
-                &inode_number(*file).to_ne_bytes(),
-                &position.to_ne_bytes(),
-                &(len as u16).to_ne_bytes(),
-                &[kind],
-                name,
-            ];
-            bytes.extend(fields.concat());
-            bytes.resize(end, 0);
-            self.file(opened.id)?.offset = *position;
-        }
+        let bytes = self.pack(opened.id, entries, capacity)?;
         self.complete(mount, None, listed)?;
         buffer.write_bytes(&bytes)?;
         Ok(bytes.len())
+    }
+
+    /// Encodes as many entries as fit, and moves the open directory past them.
+    fn pack(
+        &mut self,
+        id: ObjectId,
+        entries: impl IntoIterator<Item = Entry>,
+        capacity: usize,
+    ) -> Outcome<Vec<u8>> {
+        let mut bytes = Vec::new();
+        for Entry { inode, position, kind, name } in entries {
+            let len = (ENTRY_BYTES + name.len() + 1).next_multiple_of(8);
+            let end = bytes.len() + len;
+            if end > capacity {
+                return if bytes.is_empty() { errno(libc::EINVAL) } else { Ok(bytes) };
+            }
+            let fields: [&[u8]; 5] = [
+                &inode.to_ne_bytes(),
+                &position.to_ne_bytes(),
+                &(len as u16).to_ne_bytes(),
+                &[kind],
+                &name,
+            ];
+            bytes.extend(fields.concat());
+            bytes.resize(end, 0);
+            self.file(id)?.offset = position;
+        }
+        Ok(bytes)
     }
 }

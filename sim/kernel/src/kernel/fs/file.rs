@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use mettle_world::disk::{Completion, SECTOR};
 
+use super::mapping::real;
 use super::mount::{DISK, Node};
 use super::open::Opened;
 use super::path::Place;
@@ -36,7 +37,7 @@ impl Sys<'_> {
             Place::Inside(Node { mount, file }) => {
                 Ok(self.volume(mount, |volume, caller| volume.len(caller, file))?)
             }
-            _ => Ok(self.file(opened.id)?.copy.len() as u64),
+            _ => Ok(self.file(opened.id)?.copy.size()),
         }
     }
 
@@ -81,9 +82,10 @@ impl Sys<'_> {
                 volume.read(caller, file, at, len)
             })
         } else {
-            let copy = &self.file(opened.id)?.copy;
-            let [start, end] = [0, len].map(|more| copy.len().min(at as usize + more));
-            Completion { result: Ok(copy.slice(start..end)), due_ns: 0 }
+            Completion {
+                result: Ok(real(self.file(opened.id)?.copy.read(at, len as u64))?),
+                due_ns: 0,
+            }
         };
         if let (Ok(bytes), None) = (&read.result, offset) {
             self.file(opened.id)?.offset = at + bytes.len() as u64;
@@ -245,7 +247,7 @@ impl Sys<'_> {
             // Linux does not evict pages that are mapped.
             Place::Inside(node)
                 if advice == libc::POSIX_FADV_DONTNEED
-                    && !self.process().files.mirrors.contains_key(&node) =>
+                    && !self.machine().files.mirrors.contains_key(&node) =>
             {
                 self.volume(node.mount, |volume, caller| volume.forget_cached(caller, node.file))?;
                 Ok(0)

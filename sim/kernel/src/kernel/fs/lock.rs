@@ -19,7 +19,7 @@ const LOCKS_MAX: usize = 65_536;
 enum Owner {
     Flock(ObjectId),
     OpenFile(ObjectId),
-    Process,
+    Process(ProcessId),
 }
 
 #[derive(Clone)]
@@ -60,10 +60,14 @@ impl Kernel {
         });
     }
 
+    pub(super) fn release_record_locks(&mut self, process: ProcessId) {
+        self.take_locks(process, |lock| lock.owner == Owner::Process(process));
+    }
+
     fn take_locks(&mut self, process: ProcessId, ends: impl FnMut(&mut Lock) -> bool) -> Vec<Lock> {
-        let ended: Vec<Lock> = self.processes[process].files.locks.extract_if(.., ends).collect();
+        let ended: Vec<Lock> = self.machine_of(process).files.locks.extract_if(.., ends).collect();
         if !ended.is_empty() {
-            self.wake_all(Wait::FileLock(process));
+            self.wake_all(Wait::FileLock(self.processes[process].leader));
         }
         ended
     }
@@ -72,12 +76,12 @@ impl Kernel {
 impl Sys<'_> {
     /// Ends the process's record locks on a file, as closing any descriptor of it does.
     pub(in crate::kernel) fn release_process_locks(&mut self, fd: i32) {
-        if !self.process().files.locks.is_empty()
+        if !self.machine().files.locks.is_empty()
             && let Ok(Opened { place, .. }) = self.opened(fd)
         {
             self.set_lock(Lock {
                 place,
-                owner: Owner::Process,
+                owner: Owner::Process(self.process_id()),
                 range: 0..END,
                 kind: libc::F_UNLCK,
             });
@@ -93,7 +97,7 @@ impl Sys<'_> {
                 && old.range.start <= end
                 && start <= old.range.end
         });
-        let locks = &mut self.process_mut().files.locks;
+        let locks = &mut self.machine().files.locks;
         for old in touched {
             if old.kind == new.kind {
                 new.range = new.range.start.min(old.range.start)..new.range.end.max(old.range.end);
@@ -107,13 +111,9 @@ impl Sys<'_> {
         locks.extend((new.kind != libc::F_UNLCK).then_some(new));
     }
 
-    fn conflict(&self, wanted: &Lock) -> Option<&Lock> {
-        self.process()
-            .files
-            .locks
-            .iter()
-            .filter(|held| held.blocks(wanted))
-            .min_by_key(|held| held.range.start)
+    fn conflict(&mut self, wanted: &Lock) -> Option<Lock> {
+        let blocking = self.machine().files.locks.iter().filter(|held| held.blocks(wanted));
+        blocking.min_by_key(|held| held.range.start).cloned()
     }
 
     fn acquire(&mut self, id: ObjectId, wanted: Lock, waits: bool) -> Outcome {
@@ -124,11 +124,11 @@ impl Sys<'_> {
             if !waits {
                 return errno(libc::EAGAIN);
             }
-            self.wait_or_restart(Wait::FileLock(self.process_id()), Deadline::Never)?;
+            self.wait_or_restart(Wait::FileLock(self.process().leader), Deadline::Never)?;
             // Another thread may have closed the file, and nothing would then end the lock.
             self.get(id)?;
         }
-        if wanted.range != (0..END) && self.process().files.locks.len() >= LOCKS_MAX {
+        if wanted.range != (0..END) && self.machine().files.locks.len() >= LOCKS_MAX {
             return errno(libc::ENOLCK);
         }
         self.set_lock(wanted);
@@ -173,7 +173,7 @@ impl Sys<'_> {
     ) -> Outcome {
         let (opened, request) = (self.opened(fd)?, argument.read::<libc::flock>()?);
         let owner = match command {
-            libc::F_GETLK | libc::F_SETLK | libc::F_SETLKW => Owner::Process,
+            libc::F_GETLK | libc::F_SETLK | libc::F_SETLKW => Owner::Process(self.process_id()),
             _ if request.l_pid == 0 => Owner::OpenFile(opened.id),
             _ => return errno(libc::EINVAL),
         };
@@ -187,7 +187,7 @@ impl Sys<'_> {
                     match self.conflict(&wanted) {
                         None => libc::flock { l_type: libc::F_UNLCK as _, ..request },
                         Some(Lock { owner, range, kind, .. }) => libc::flock {
-                            l_type: *kind as _,
+                            l_type: kind as _,
                             l_whence: libc::SEEK_SET as _,
                             l_start: range.start as i64,
                             l_len: if range.end == END {
@@ -195,7 +195,11 @@ impl Sys<'_> {
                             } else {
                                 (range.end - range.start) as i64
                             },
-                            l_pid: if *owner == Owner::Process { self.pid() as i32 } else { -1 },
+                            l_pid: if let Owner::Process(id) = owner {
+                                self.processes[id].pid() as i32
+                            } else {
+                                -1
+                            },
                         },
                     },
                 )?;

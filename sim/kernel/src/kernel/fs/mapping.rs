@@ -4,18 +4,20 @@
 //! and meet no I/O error. The disk finds stores by comparing the mirror with its cache, before anything depends on them.
 
 use std::collections::BTreeSet;
+use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use mettle_world::disk::{Mirror as _, PAGE};
 
 use super::file::LEN_MAX;
 use super::mirror::Mirror;
 use super::mount::{DISK, Node};
 use crate::kernel::descriptor::Kind;
+use crate::kernel::guest::Contents;
+use crate::kernel::shared_memory::{Region, pages};
 use crate::kernel::{Failure, Outcome, Sys, errno, escape};
 use crate::raw::{self, Call};
 
@@ -29,8 +31,8 @@ pub(super) struct MappedFile {
     mirror: Arc<Mirror>,
     /// The offsets of the pages that it has data in.
     pages: BTreeSet<u64>,
-    /// The addresses at which `msync` syncs the file.
-    shared: Vec<Range<usize>>,
+    /// Its number as shared memory.
+    memory: u64,
 }
 
 impl MappedFile {
@@ -51,15 +53,19 @@ impl MappedFile {
 }
 
 /// The limits of the real machine must not become a result of the run.
-fn real<T>(result: io::Result<T>) -> Outcome<T> {
-    result.or_else(|error| escape(format!("the real machine cannot provide a mapping: {error}")))
+pub(in crate::kernel) fn real<T>(result: io::Result<T>) -> Outcome<T> {
+    result.or_else(|error| {
+        escape(format!("the real machine cannot provide a file or a mapping: {error}"))
+    })
 }
 
 /// The caller of `mmap` gets only the errors that its arguments cause on any machine.
 fn portable(call: Call, outcome: Outcome) -> Outcome {
-    let is_too_long = call.args[1].size() >= 1 << 48;
+    // No machine has huge pages to give.
+    let is_impossible =
+        call.args[1].size() >= 1 << 48 || call.args[3].int() & libc::MAP_HUGETLB != 0;
     outcome.or_else(|failure| match failure {
-        Failure::Errno(libc::ENOMEM) if is_too_long => Err(failure),
+        Failure::Errno(libc::ENOMEM) if is_impossible => Err(failure),
         Failure::Errno(code) if !ARGUMENT_ERRORS.contains(&code) => {
             real(Err(io::Error::from_raw_os_error(code)))
         }
@@ -67,15 +73,30 @@ fn portable(call: Call, outcome: Outcome) -> Outcome {
     })
 }
 
-fn overlap(a: &Range<usize>, b: &Range<usize>) -> bool {
-    a.start < b.end && b.start < a.end
-}
-
 impl Sys<'_> {
     pub(super) fn mmap(&mut self, call: Call) -> Outcome {
-        let [_, len, protection, flags, fd, _] = call.args;
+        let [_, len, _, flags, _, offset] = call.args;
+        let (address, file) = self.map(call)?;
+        let range = pages(address, len.size());
+        if flags.int() & libc::MAP_SHARED == 0 {
+            self.process_mut().regions.remove(range);
+        } else {
+            let (memory, is_synced) = file.unwrap_or_else(|| (self.next_memory(), false));
+            self.process_mut().regions.insert(Region {
+                range,
+                memory,
+                offset: offset.size() as u64,
+                is_synced,
+            });
+        }
+        Ok(address)
+    }
+
+    /// Returns the address. For a simulated file, also returns its number as memory, and whether `msync` syncs it.
+    fn map(&mut self, call: Call) -> Outcome<(usize, Option<(u64, bool)>)> {
+        let [_, _, protection, flags, fd, _] = call.args;
         if flags.int() & libc::MAP_ANONYMOUS != 0 {
-            return portable(call, self.guest.forward(call));
+            return Ok((portable(call, self.guest.forward(call))?, None));
         }
         let (opened, is_shared) = (self.opened(fd.int())?, flags.int() & libc::MAP_SHARED != 0);
         let writes = is_shared && protection.int() & libc::PROT_WRITE != 0;
@@ -83,58 +104,57 @@ impl Sys<'_> {
             return errno(libc::EACCES);
         }
         if matches!(self.get(opened.id)?.kind, Kind::Zero) {
-            return portable(call, self.guest.forward(call.without_mapped_file()));
+            return Ok((portable(call, self.guest.forward(call.without_mapped_file()))?, None));
         }
         if opened.kind != libc::S_IFREG {
             return errno(libc::ENODEV);
         }
         let Some(node) = opened.place.node() else {
-            let bytes = self.file(opened.id)?.copy.clone();
-            return self.map_copy(call, bytes);
+            let contents = self.file(opened.id)?.copy.clone();
+            let file = self.real_copy(contents)?;
+            return Ok((portable(call, self.guest.map(call, &file, false))?, None));
         };
-        if !self.process().files.mirrors.contains_key(&node) {
+        if !self.machine().files.mirrors.contains_key(&node) {
             self.drop_unused_mirrors();
             let mirror = Arc::new(Mirror::new(real(raw::memory_file())?, self.on_real_machine));
             self.volume(node.mount, |volume, _| {
                 volume.attach_mirror(node.file, Some(mirror.clone()));
             });
-            let mapped = MappedFile { mirror, pages: BTreeSet::new(), shared: Vec::new() };
-            self.process_mut().files.mirrors.insert(node, mapped);
+            let mapped = MappedFile { mirror, pages: BTreeSet::new(), memory: self.next_memory() };
+            self.machine().files.mirrors.insert(node, mapped);
             self.mirror(node, 0..LEN_MAX)?;
         }
-        let mirror = &self.process().files.mirrors[&node].mirror;
-        let address = portable(call, self.guest.map(call, &mirror.file, writes))?;
+        let (guest, MappedFile { mirror, memory, .. }) =
+            (self.guest, &self.machine().files.mirrors[&node]);
+        let address = portable(call, guest.map(call, &mirror.file, writes))?;
         if writes {
             mirror.set_writable();
         }
-        let mapped = address..address + len.size();
-        for (mirrored, mirror) in &mut self.process_mut().files.mirrors {
-            mirror.shared.retain(|old| !overlap(old, &mapped));
-            if *mirrored == node && is_shared && opened.can_write() {
-                mirror.shared.push(mapped.clone());
-            }
-        }
-        Ok(address)
+        Ok((address, Some((*memory, opened.can_write()))))
     }
 
-    /// Maps a read-only file. A loader maps each library several times, at every start.
-    fn map_copy(&mut self, call: Call, bytes: Bytes) -> Outcome {
-        let is_same = |other: &Bytes| other.as_ptr_range() == bytes.as_ptr_range();
-        if let Some((_, file)) = self.mapped_copies.iter().find(|it| is_same(&it.0)) {
-            return portable(call, self.guest.map(call, file, false));
+    /// Returns a real file with these contents. A loader maps each library several times, at every start.
+    pub(super) fn real_copy(&mut self, contents: Contents) -> Outcome<Arc<File>> {
+        let bytes = match contents {
+            Contents::Real(file, _) => return Ok(file),
+            Contents::Bytes(bytes) => bytes,
+        };
+        if let Some((_, file)) =
+            self.mapped_copies.iter().find(|it| it.0.as_ptr_range() == bytes.as_ptr_range())
+        {
+            return Ok(file.clone());
         }
-        let file = real(raw::memory_file())?;
+        let file = Arc::new(real(raw::memory_file())?);
         real(file.write_all_at(&bytes, 0))?;
-        let outcome = portable(call, self.guest.map(call, &file, false));
         if self.is_isolated() && self.mapped_copies.len() < COPIES_MAX {
-            self.mapped_copies.push((bytes, file));
+            self.mapped_copies.push((bytes, file.clone()));
         }
-        outcome
+        Ok(file)
     }
 
     /// Closes the mirrors of files that can no longer change. Their mappings stay valid.
     fn drop_unused_mirrors(&mut self) {
-        let mut mirrors = std::mem::take(&mut self.process_mut().files.mirrors);
+        let mut mirrors = std::mem::take(&mut self.machine().files.mirrors);
         mirrors.retain(|node, _| {
             self.volume(node.mount, |volume, _| {
                 let is_in_use = volume.is_in_use(node.file);
@@ -144,12 +164,12 @@ impl Sys<'_> {
                 is_in_use
             })
         });
-        self.process_mut().files.mirrors = mirrors;
+        self.machine().files.mirrors = mirrors;
     }
 
     /// Copies a file's length, and the pages in `range`, to its mirror if it has one.
     pub(super) fn mirror(&mut self, node: Node, range: Range<u64>) -> Outcome<()> {
-        let Some(mut mirror) = self.process_mut().files.mirrors.remove(&node) else {
+        let Some(mut mirror) = self.machine().files.mirrors.remove(&node) else {
             return Ok(());
         };
         let updated = self.volume(node.mount, |volume, caller| {
@@ -159,23 +179,14 @@ impl Sys<'_> {
                 volume.map_pages(node.file, range),
             ))
         });
-        self.process_mut().files.mirrors.insert(node, mirror);
+        self.machine().files.mirrors.insert(node, mirror);
         updated
-    }
-
-    /// Follows a mapping at `old` that `mremap` has moved or resized.
-    pub fn note_remap(&mut self, old: usize, new: Range<usize>) {
-        for MappedFile { shared, .. } in self.process_mut().files.mirrors.values_mut() {
-            let has_moved = shared.iter().any(|it| it.contains(&old));
-            shared.retain(|it| !overlap(it, &new));
-            shared.extend(has_moved.then(|| new.clone()));
-        }
     }
 
     /// Sometimes collects the stores to a file, so that a power loss can leave a state between two syncs. The chance
     /// falls with the file's size, which keeps the average cost at about one page.
     pub fn draw_writeback(&mut self) {
-        let mirrors = self.process().files.mirrors.iter();
+        let mirrors = self.machine().files.mirrors.iter();
         let writable = mirrors.filter(|(node, it)| node.mount == DISK && it.mirror.is_writable());
         for file in writable.map(|(node, _)| node.file).collect::<Vec<_>>() {
             let pages = self.volume(DISK, |volume, _| volume.stored_bytes(file)) / PAGE;
@@ -194,9 +205,10 @@ impl Sys<'_> {
         if flags.int() & libc::MS_SYNC != 0 {
             self.drop_unused_mirrors();
             let range = address.size()..address.size().saturating_add(len.size());
-            let mirrors = self.process().files.mirrors.iter();
+            let regions = self.process().regions.overlapping(range).filter(|it| it.is_synced);
+            let synced: Vec<u64> = regions.map(|it| it.memory).collect();
             let mapped =
-                mirrors.filter(|(_, mirror)| mirror.shared.iter().any(|it| overlap(it, &range)));
+                self.machine().files.mirrors.iter().filter(|(_, it)| synced.contains(&it.memory));
             for node in mapped.map(|(node, _)| *node).collect::<Vec<_>>() {
                 self.sync_node(node, None, None)?;
             }

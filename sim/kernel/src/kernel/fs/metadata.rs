@@ -1,11 +1,13 @@
-//! Reports and changes the metadata of files. The only user is root, whom no mode keeps from reading or writing.
+//! Reports and changes the metadata of files. No mode keeps any user from reading or writing.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use mettle_world::disk::{Access, FileId, Metadata, PAGE, SECTOR};
 
-use super::mount::{CAPACITY_BYTES, DISK, Node, Outside};
+use super::mount::{CAPACITY_BYTES, DISK, Node};
+use super::outside::Outside;
 use super::path::{At, NAME_MAX, Place};
+use crate::kernel::guest::Provided;
 use crate::kernel::{Outcome, Sys, errno};
 use crate::raw::{Arg, zeroed};
 
@@ -18,12 +20,20 @@ pub(super) fn inode_number(file: FileId) -> u64 {
 }
 
 /// Returns the major device number and the inode number.
-fn identity(place: &Place) -> (u32, u64) {
+pub(super) fn identity(place: &Place) -> (u32, u64) {
     match place {
         Place::Inside(node) => (node.mount as u32 + 1, inode_number(node.file)),
         Place::Outside(path) => (0, BuildHasherDefault::<DefaultHasher>::new().hash_one(path)),
         Place::Anonymous(_) => (0, 1),
     }
+}
+
+/// The disk stores the name of a socket as a file whose mode has that type.
+pub(super) fn with_sockets(mut metadata: Metadata) -> Metadata {
+    if metadata.access.mode & libc::S_IFMT == libc::S_IFSOCK {
+        metadata.kind = libc::S_IFSOCK;
+    }
+    metadata
 }
 
 fn seconds_and_nanoseconds(ns: i128) -> (i64, i64) {
@@ -35,16 +45,31 @@ impl Sys<'_> {
         let mut metadata = Metadata::default();
         (metadata.kind, metadata.access.mode, metadata.len) = match place {
             Place::Inside(node) => {
-                return Ok(self.volume(node.mount, |volume, _| volume.metadata(node.file))?);
+                return Ok(with_sockets(
+                    self.volume(node.mount, |volume, _| volume.metadata(node.file))?,
+                ));
             }
             Place::Anonymous(kind) => (*kind, 0o666, 0),
             Place::Outside(path) => match self.outside(path)? {
-                Outside::Null | Outside::Zero | Outside::Random => (libc::S_IFCHR, 0o666, 0),
-                Outside::Provided(bytes) => (libc::S_IFREG, 0o444, bytes.len() as u64),
+                Outside::Null
+                | Outside::Zero
+                | Outside::Random
+                | Outside::Provided(Provided::Device(_)) => (libc::S_IFCHR, 0o666, 0),
+                Outside::Provided(Provided::File { len, is_executable, modified_s }) => {
+                    metadata.times.modified =
+                        modified_s.map_or(metadata.times.modified, |it| i128::from(it) * SECOND);
+                    (libc::S_IFREG, if is_executable { 0o555 } else { 0o444 }, len)
+                }
+                Outside::Provided(Provided::Link(target)) => {
+                    (libc::S_IFLNK, 0o777, target.len() as u64)
+                }
+                Outside::Generated(_) => (libc::S_IFREG, 0o444, 0),
                 Outside::Readable if !path.is_empty() && !std::fs::metadata(path)?.is_dir() => {
                     (libc::S_IFREG, 0o444, std::fs::metadata(path)?.len())
                 }
-                Outside::Readable | Outside::Ancestor => (libc::S_IFDIR, 0o755, PAGE),
+                Outside::Readable | Outside::Provided(Provided::Directory) => {
+                    (libc::S_IFDIR, 0o755, PAGE)
+                }
             },
         };
         (metadata.links, metadata.allocated_bytes) = (1, metadata.len.next_multiple_of(PAGE));
@@ -121,7 +146,9 @@ impl Sys<'_> {
         if mode & libc::X_OK != 0 && kind != libc::S_IFDIR && access.mode & 0o111 == 0 {
             return errno(libc::EACCES);
         }
-        Ok(0)
+        let is_read_only =
+            matches!(place, Place::Outside(_)) && kind != libc::S_IFCHR && self.is_isolated();
+        if mode & libc::W_OK != 0 && is_read_only { errno(libc::EROFS) } else { Ok(0) }
     }
 
     pub(super) fn statfs(&mut self, place: &Place, buffer: Arg) -> Outcome {
@@ -151,7 +178,7 @@ impl Sys<'_> {
 
     pub(super) fn chmod(&mut self, place: &Place, mode: Arg) -> Outcome {
         let Metadata { kind, mut access, .. } = self.stat(place)?;
-        access.mode = mode.int() as u32 & 0o7777;
+        access.mode = access.mode & libc::S_IFMT | mode.int() as u32 & 0o7777;
         if kind == libc::S_IFLNK { errno(libc::EOPNOTSUPP) } else { self.set_access(place, access) }
     }
 
@@ -170,7 +197,7 @@ impl Sys<'_> {
         // ext4 stores the seconds in 34 bits.
         const FIRST: i64 = i32::MIN as i64;
         const LAST: i64 = FIRST + (1 << 34) - 1;
-        let now = Some(i128::from(self.clocks.wall(self.host())));
+        let now = Some(i128::from(self.reading(true)));
         let [accessed, modified] = [0, 1].map(|index| {
             if times == Arg::NULL {
                 return Ok(now);

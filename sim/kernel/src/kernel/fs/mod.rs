@@ -5,6 +5,8 @@
 //! | module | purpose |
 //! |---|---|
 //! | `mount`, `path` | the file systems of a host, and path resolution |
+//! | `outside`, `generated` | the read-only files around those, and among them `/proc`, `/sys` and `/dev` |
+//! | `initial`, `executable` | the first files of a disk, and the programs that `exec` finds |
 //! | `open`, `directory`, `metadata` | open files, names, and `stat` |
 //! | `file`, `resize`, `copy`, `mapping`, `mirror` | the contents of files |
 //! | `sync`, `lock` | durability and advisory locks |
@@ -15,13 +17,17 @@
 
 mod copy;
 mod directory;
+mod executable;
 mod file;
+mod generated;
+mod initial;
 mod lock;
 mod mapping;
 mod metadata;
 mod mirror;
 mod mount;
 mod open;
+mod outside;
 mod path;
 mod resize;
 mod sync;
@@ -30,28 +36,35 @@ use std::collections::BTreeMap;
 
 use super::{Outcome, Sys};
 use crate::raw::Call;
+pub use executable::Executable;
+pub use initial::InitialFile;
+pub(super) use mapping::real;
 pub use mount::DATA_DIR;
-pub(super) use mount::Mounts;
-use mount::Node;
+pub(super) use mount::{Mounts, Node};
 pub(super) use open::File;
 
 /// The same on all architectures, but `libc` does not have it for each.
 const SYS_FCHMODAT2: libc::c_long = 452;
 
-/// What a process holds besides its descriptors. A host has one process, so these are all of its locks.
-#[derive(Default)]
+/// What a process holds besides its descriptors.
+#[derive(Clone, Default)]
 pub(super) struct ProcessFiles {
     /// The working directory, if it was changed.
     directory: Option<path::Place>,
-    locks: Vec<lock::Lock>,
-    mirrors: BTreeMap<Node, mapping::MappedFile>,
 }
 
 impl ProcessFiles {
     /// Returns the state of a process that starts in the root directory.
     pub(super) fn in_root() -> ProcessFiles {
-        ProcessFiles { directory: Some(path::Place::Outside(String::new())), ..Self::default() }
+        ProcessFiles { directory: Some(path::Place::Outside(String::new())) }
     }
+}
+
+/// What the processes of a host hold together.
+#[derive(Default)]
+pub(super) struct HostFiles {
+    locks: Vec<lock::Lock>,
+    mirrors: BTreeMap<Node, mapping::MappedFile>,
 }
 
 impl Sys<'_> {
@@ -89,6 +102,7 @@ impl Sys<'_> {
         let (fd, at) = (a.int(), (a.int(), b));
         Some(match call.number {
             libc::SYS_openat => self.open(at, c.int(), d),
+            libc::SYS_memfd_create => self.memfd_create(b.int() as u32),
             libc::SYS_fsync | libc::SYS_fdatasync => self.fsync(fd),
             libc::SYS_sync => self.sync_disk(false),
             libc::SYS_syncfs => self.syncfs(fd),

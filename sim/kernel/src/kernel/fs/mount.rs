@@ -1,17 +1,16 @@
-//! The file systems of a host: its disk, its temporary directories, and the paths outside them.
+//! The file systems of a host: its disk, and its temporary directories.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
-use bytes::Bytes;
 use mettle_world::disk::{self, Caller, Completion, Due, FileId, IoMode, Volume};
 use mettle_world::host::Host;
 
-use super::ProcessFiles;
-use crate::kernel::guest::Provided;
+use super::path::Place;
+use super::{HostFiles, ProcessFiles};
 use crate::kernel::process::ProcessId;
 use crate::kernel::scheduler::{Deadline, Wait};
-use crate::kernel::{Kernel, Outcome, Sys, errno, escape, now_ns};
+use crate::kernel::{Kernel, Outcome, Sys, now_ns};
 use crate::outcome::Event;
 
 /// Where each machine's simulated disk is mounted. It is also the first working directory.
@@ -22,54 +21,22 @@ pub(super) const DISK: usize = 0;
 pub(super) const CAPACITY_BYTES: u64 = 1 << 40;
 
 const TEMPORARY: [&str; 3] = ["/tmp", "/var/tmp", "/dev/shm"];
-/// Paths that describe the real machine. They do not exist in the simulation, and libraries then use their defaults.
-const HIDDEN: [&str; 7] = [
-    "/proc",
-    "/sys",
-    "/etc",
-    "/usr/share/zoneinfo",
-    "/usr/share/locale",
-    "/usr/lib/locale",
-    "/usr/lib/debug",
-];
-/// The libraries whose symbols a program reads to print a backtrace. They are hidden too.
-const LIBRARIES: [&str; 3] = ["/libc.so.6", "/libgcc_s.so.1", "/libstdc++.so.6"];
 
 /// A file of any kind, on one of a host's file systems.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Node {
+pub(in crate::kernel) struct Node {
     pub(super) mount: usize,
     pub(super) file: FileId,
-}
-
-/// What exists outside the mounts.
-pub(super) enum Outside {
-    /// A file from the backend.
-    Provided(Bytes),
-    /// A real path that the test has allowed for reading.
-    Readable,
-    /// A directory above a mount point or a provided file.
-    Ancestor,
-    Null,
-    Zero,
-    Random,
 }
 
 /// Where a process finds the mounts.
 pub(super) struct Layout {
     pub(super) points: Vec<String>,
-    readable: Vec<String>,
+    pub(super) readable: Vec<String>,
     /// For each mount, the names in its root that lead out of it.
     pub(super) exits: Vec<Vec<String>>,
 }
 
-impl Default for Layout {
-    fn default() -> Layout {
-        Layout::new(&[], None, &[])
-    }
-}
-
-#[derive(Default)]
 pub(in crate::kernel) struct Mounts {
     isolated: Layout,
     /// This one depends on the real machine, because its processes share the test's environment.
@@ -78,6 +45,13 @@ pub(in crate::kernel) struct Mounts {
     memory: BTreeMap<(Host, usize), (Box<Volume>, u64)>,
     /// The bytes written to each disk since its unsynced writes were measured.
     pub(super) unmeasured: BTreeMap<Host, u64>,
+}
+
+impl Default for Mounts {
+    fn default() -> Mounts {
+        let (isolated, shared) = (Layout::isolated(&[]), Layout::new(&[], None, &[]));
+        Mounts { isolated, shared, memory: BTreeMap::new(), unmeasured: BTreeMap::new() }
+    }
 }
 
 /// Returns `path` without `.`, `..` or repeated slashes. The root is the empty string.
@@ -94,7 +68,7 @@ fn normal(path: impl AsRef<Path>) -> String {
 }
 
 /// Returns the rest of `path` if it is `directory` or lies in it.
-fn within<'p>(path: &'p str, directory: &str) -> Option<&'p str> {
+pub(super) fn within<'p>(path: &'p str, directory: &str) -> Option<&'p str> {
     let rest = path.strip_prefix(directory)?;
     if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
 }
@@ -105,11 +79,15 @@ impl Mounts {
         let project = [std::env::current_dir(), std::env::current_exe()];
         let project: Vec<String> = project.iter().flatten().map(normal).collect();
         self.shared = Layout::new(readable, Some(std::env::temp_dir()), &project);
-        self.isolated = Layout::new(readable, None, &[]);
+        self.isolated = Layout::isolated(readable);
     }
 }
 
 impl Layout {
+    fn isolated(readable: &[PathBuf]) -> Layout {
+        Layout::new(readable, Some("/run".into()), &[])
+    }
+
     fn new(readable: &[PathBuf], temp_dir: Option<PathBuf>, project: &[String]) -> Layout {
         let readable: Vec<String> = readable.iter().map(normal).collect();
         let temporary = TEMPORARY.into_iter().map(PathBuf::from).chain(temp_dir);
@@ -160,7 +138,17 @@ impl Kernel {
 
     /// Frees what an ended process still holds.
     pub(in crate::kernel) fn release_files(&mut self, process: ProcessId) {
-        self.processes[process].files = ProcessFiles::default();
+        self.release_record_locks(process);
+        if let Some(Place::Inside(Node { mount, file })) =
+            self.processes[process].files.directory.take()
+        {
+            self.volume_of(process, mount, |volume, caller| volume.release(caller, file));
+        }
+    }
+
+    /// Frees what the processes of a host have shared, once all have ended.
+    pub(in crate::kernel) fn release_host_files(&mut self, process: ProcessId) {
+        self.machine_of(process).files = HostFiles::default();
         let host = self.processes[process].socket_owner.host;
         for (_, (volume, incarnation)) in
             self.mounts.memory.range_mut((host, 0)..(host, usize::MAX))
@@ -180,6 +168,15 @@ impl Sys<'_> {
         if self.is_isolated() { &self.mounts.isolated } else { &self.mounts.shared }
     }
 
+    /// Returns the state of a new child.
+    pub(in crate::kernel) fn copy_files(&mut self) -> ProcessFiles {
+        let files = self.process().files.clone();
+        if let Some(Place::Inside(Node { mount, file })) = files.directory {
+            self.volume(mount, |volume, _| volume.hold(file));
+        }
+        files
+    }
+
     pub(super) fn volume<T>(
         &mut self,
         mount: usize,
@@ -189,15 +186,16 @@ impl Sys<'_> {
         self.volume_of(process, mount, work)
     }
 
-    /// Like [`Sys::volume`], for work that may set a timestamp.
+    /// Like [`Sys::volume`], for work that may set a timestamp or an owner.
     pub(super) fn issue<T>(
         &mut self,
         mount: usize,
         work: impl FnOnce(&mut Volume, Caller) -> T,
     ) -> T {
-        let wall_ns = self.clocks.wall(self.host());
+        let (wall_ns, creator) = (self.reading(true), self.credentials().effective());
         self.volume(mount, |volume, caller| {
             volume.set_wall_clock(wall_ns);
+            volume.set_creator(creator);
             work(volume, caller)
         })
     }
@@ -220,46 +218,6 @@ impl Sys<'_> {
                 disk::Wait::Until(at_ns) => self.wait(Wait::Time, Deadline::At(at_ns)),
                 disk::Wait::Stalled => self.wait(Wait::Time, Deadline::Never),
             };
-        }
-    }
-
-    /// Returns what a path outside the mounts refers to.
-    pub(super) fn outside(&mut self, path: &str) -> Outcome<Outside> {
-        match path {
-            "/dev/null" => Ok(Outside::Null),
-            "/dev/zero" => Ok(Outside::Zero),
-            "/dev/urandom" | "/dev/random" => Ok(Outside::Random),
-            _ if self.layout().readable.iter().any(|it| within(path, it).is_some()) => {
-                Ok(Outside::Readable)
-            }
-            _ if self.layout().points.iter().any(|it| within(it, path).is_some()) => {
-                Ok(Outside::Ancestor)
-            }
-            _ if self.is_isolated() => Ok(match self.guest.provide(path)? {
-                Provided::Directory => Outside::Ancestor,
-                Provided::File(bytes) => Outside::Provided(bytes),
-            }),
-            _ if HIDDEN.iter().any(|it| within(path, it).is_some())
-                || LIBRARIES.iter().any(|it| path.ends_with(it)) =>
-            {
-                // A thread that prints a backtrace holds a lock that the simulator needs for its own.
-                self.is_free = true;
-                errno(libc::ENOENT)
-            }
-            _ => escape(format!(
-                "{} is a real file: use a path in {DATA_DIR}, or allow the test to read this one",
-                path.escape_debug()
-            )),
-        }
-    }
-
-    /// Fails a call that would change a path outside the mounts.
-    pub(super) fn refuse_change<T>(&mut self, path: &str) -> Outcome<T> {
-        match self.outside(path)? {
-            Outside::Readable => {
-                escape(format!("{} is a real file, which may only be read", path.escape_debug()))
-            }
-            _ => errno(libc::EROFS),
         }
     }
 }

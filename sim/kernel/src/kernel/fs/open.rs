@@ -1,15 +1,16 @@
 //! Opens and closes files and directories.
 
-use bytes::Bytes;
 use libc::{
     O_ACCMODE, O_CREAT, O_DIRECTORY, O_EXCL, O_NOFOLLOW, O_PATH, O_RDONLY, O_RDWR, O_TMPFILE,
     O_TRUNC, O_WRONLY,
 };
 use mettle_world::disk::{Completion, FileId, Name, NewFile};
 
-use super::mount::{Node, Outside};
+use super::mount::Node;
+use super::outside::Outside;
 use super::path::{At, Place};
 use crate::kernel::descriptor::{Kind, ObjectId};
+use crate::kernel::guest::{Contents, Provided};
 use crate::kernel::process::ProcessId;
 use crate::kernel::{Kernel, Outcome, Sys, errno};
 use crate::outcome::Event;
@@ -22,8 +23,8 @@ const O_LARGEFILE: i32 = if cfg!(target_arch = "x86_64") { 0o100_000 } else { 0o
 pub(in crate::kernel) struct File {
     pub(super) place: Place,
     kind: u32,
-    /// The contents, if it is a real file.
-    pub(super) copy: Bytes,
+    /// The contents, if it is outside the mounts.
+    pub(super) copy: Contents,
     pub(super) offset: u64,
     /// The errno of a sync that failed through another open file. The next sync of this one reports it too.
     pub(super) sync_error: Option<i32>,
@@ -87,8 +88,8 @@ impl Sys<'_> {
         }
     }
 
-    pub(super) fn masked(&self, mode: Arg) -> u32 {
-        mode.int() as u32 & 0o7777 & !self.process().attributes.umask
+    pub(super) fn masked(&self, mode: i32) -> u32 {
+        mode as u32 & 0o7777 & !self.process().attributes.umask
     }
 
     pub(super) fn open(&mut self, at: At, flags: i32, mode: Arg) -> Outcome {
@@ -114,8 +115,17 @@ impl Sys<'_> {
                     return self.create(mount, name, NewFile::Regular, flags, mode);
                 }
                 (_, Some(Place::Inside(_))) if has(O_EXCL) => return errno(libc::EEXIST),
+                (None, None) => return self.changeable(&resolved.parent).and(errno(libc::ENOENT)),
                 _ => {}
             }
+        }
+        if let Some(Place::Anonymous(kind)) = resolved.found {
+            // It is in /proc/self/fd.
+            let fd = String::from_utf8_lossy(&resolved.last).parse().ok();
+            return match fd.filter(|_| matches!(kind, libc::S_IFIFO | libc::S_IFCHR)) {
+                Some(fd) => self.duplicate(fd, 0, flags),
+                None => errno(libc::ENXIO),
+            };
         }
         let (place, writes) = (resolved.existing()?, flags & (O_ACCMODE | O_CREAT | O_TRUNC) != 0);
         if let Place::Outside(path) = &place {
@@ -130,7 +140,10 @@ impl Sys<'_> {
             }
             libc::S_IFDIR if writes => errno(libc::EISDIR),
             libc::S_IFDIR if has(libc::O_DIRECT) => errno(libc::EINVAL),
-            libc::S_IFREG | libc::S_IFLNK if has(O_DIRECTORY) => errno(libc::ENOTDIR),
+            libc::S_IFREG | libc::S_IFLNK | libc::S_IFSOCK if has(O_DIRECTORY) => {
+                errno(libc::ENOTDIR)
+            }
+            libc::S_IFSOCK if !has(O_PATH) => errno(libc::ENXIO),
             libc::S_IFLNK if !has(O_PATH) => errno(libc::ELOOP),
             libc::S_IFREG if !has(O_PATH) => {
                 let loaded = self.volume(mount, |volume, caller| volume.load(caller, file));
@@ -142,27 +155,46 @@ impl Sys<'_> {
                 }
                 Ok(fd)
             }
-            _ => self.add_file(place, kind, Bytes::new(), flags),
+            _ => self.add_file(place, kind, Contents::default(), flags),
         }
     }
 
     fn open_outside(&mut self, path: &str, flags: i32, writes: bool) -> Outcome {
         let place = Place::Outside(path.to_owned());
-        match self.outside(path)? {
-            Outside::Readable | Outside::Ancestor | Outside::Provided(_) if writes => {
-                self.refuse_change(path)
+        let (outside, kind) = (self.outside(path)?, self.stat(&place)?.kind);
+        let contents = match outside {
+            _ if writes && kind != libc::S_IFCHR => return self.refuse_change(path),
+            _ if flags & O_DIRECTORY != 0 && kind != libc::S_IFDIR => return errno(libc::ENOTDIR),
+            Outside::Null => return self.add(Kind::Null, flags),
+            Outside::Zero => return self.add(Kind::Zero, flags),
+            Outside::Random => return self.add(Kind::Random, flags),
+            Outside::Provided(Provided::Device(sink)) => {
+                return self.add(Kind::Output(sink), flags);
             }
             // Programs open the parent of their data directory to sync it.
-            _ if self.stat(&place)?.kind == libc::S_IFDIR => {
-                self.add_file(place, libc::S_IFDIR, Bytes::new(), flags)
-            }
-            _ if flags & O_DIRECTORY != 0 => errno(libc::ENOTDIR),
-            Outside::Provided(bytes) => self.add_file(place, libc::S_IFREG, bytes, flags),
-            Outside::Null => self.add(Kind::Null, flags),
-            Outside::Zero => self.add(Kind::Zero, flags),
-            Outside::Random => self.add(Kind::Random, flags),
-            _ => self.add_file(place, libc::S_IFREG, std::fs::read(path)?.into(), flags),
-        }
+            _ if kind == libc::S_IFDIR || flags & O_PATH != 0 => Contents::default(),
+            Outside::Provided(Provided::Link(_)) => return errno(libc::ELOOP),
+            Outside::Provided(_) => self.guest.read(path)?,
+            Outside::Generated(text) => Contents::Bytes(text.into()),
+            Outside::Readable => Contents::Bytes(std::fs::read(path)?.into()),
+        };
+        self.add_file(place, kind, contents, flags)
+    }
+
+    /// Creates an unnamed file in `/dev/shm`. It cannot be sealed.
+    pub(super) fn memfd_create(&mut self, flags: u32) -> Outcome {
+        let mount = self.layout().points.iter().position(|it| it == "/dev/shm");
+        let Some(mount) =
+            mount.filter(|_| flags & !(libc::MFD_CLOEXEC | libc::MFD_ALLOW_SEALING) == 0)
+        else {
+            return errno(libc::EINVAL);
+        };
+        self.check_descriptor_limit()?;
+        let (name, new) = (Name::new(FileId::ROOT, b""), NewFile::Unnamed { is_linkable: false });
+        let created =
+            self.issue(mount, |volume, caller| volume.create_at(caller, name, new, 0o777));
+        let closes = if flags & libc::MFD_CLOEXEC == 0 { 0 } else { libc::O_CLOEXEC };
+        self.finish_open(mount, None, created, O_RDWR | O_LARGEFILE | closes)
     }
 
     fn create(
@@ -173,7 +205,7 @@ impl Sys<'_> {
         flags: i32,
         mode: Arg,
     ) -> Outcome {
-        let mode = self.masked(mode);
+        let mode = self.masked(mode.int());
         let created = self.issue(mount, |volume, caller| volume.create_at(caller, name, new, mode));
         self.finish_open(
             mount,
@@ -192,12 +224,17 @@ impl Sys<'_> {
         flags: i32,
     ) -> Outcome {
         let result = done.result.map(|file| {
-            self.add_file(Place::Inside(Node { mount, file }), libc::S_IFREG, Bytes::new(), flags)
+            self.add_file(
+                Place::Inside(Node { mount, file }),
+                libc::S_IFREG,
+                Contents::default(),
+                flags,
+            )
         });
         self.complete(mount, event, Completion { result, due_ns: done.due_ns })?
     }
 
-    fn add_file(&mut self, place: Place, kind: u32, copy: Bytes, flags: i32) -> Outcome {
+    fn add_file(&mut self, place: Place, kind: u32, copy: Contents, flags: i32) -> Outcome {
         if let Place::Inside(Node { mount, file }) = place {
             self.volume(mount, |volume, _| volume.hold(file));
         }

@@ -3,15 +3,16 @@
 use mettle_world::disk::{FileId, Name};
 
 use super::mount::{DATA_DIR, DISK, Node};
+use super::outside::Outside;
 use crate::kernel::descriptor::Kind;
-use crate::kernel::{Outcome, Sys, errno, escape};
+use crate::kernel::guest::Provided;
+use crate::kernel::process::ProcessId;
+use crate::kernel::{Failure, Outcome, Sys, errno, escape};
 use crate::raw::Arg;
 
 pub(super) const NAME_MAX: usize = 255;
 /// Maximum number of symbolic links in one resolution.
 const SYMLINKS_MAX: u32 = 40;
-/// The one part of `/proc` that exists. Programs link a file from `O_TMPFILE` through it.
-const DESCRIPTORS: &str = "/proc/self/fd";
 
 /// A path, after the descriptor of the directory that it is relative to.
 pub(super) type At = (i32, Arg);
@@ -34,7 +35,7 @@ impl Place {
 
 /// A path whose parent exists.
 pub(super) struct Resolved {
-    parent: Place,
+    pub(super) parent: Place,
     pub(super) last: Vec<u8>,
     pub(super) found: Option<Place>,
     /// Whether a slash follows the last component.
@@ -92,8 +93,12 @@ impl Sys<'_> {
             Kind::File(file) => file.place.clone(),
             Kind::Pipe(_) => Place::Anonymous(libc::S_IFIFO),
             Kind::Socket(_) => Place::Anonymous(libc::S_IFSOCK),
-            Kind::Null | Kind::Zero | Kind::Random => Place::Anonymous(libc::S_IFCHR),
-            Kind::Epoll(_) | Kind::Counter(_) | Kind::Timer(_) => Place::Anonymous(0),
+            Kind::Output(_) | Kind::Null | Kind::Zero | Kind::Random => {
+                Place::Anonymous(libc::S_IFCHR)
+            }
+            Kind::Epoll(_) | Kind::Counter(_) | Kind::Timer(_) | Kind::Signals(_) => {
+                Place::Anonymous(0)
+            }
         })
     }
 
@@ -124,16 +129,16 @@ impl Sys<'_> {
             _ if name.len() > NAME_MAX => return errno(libc::ENAMETOOLONG),
             (_, b".") => return Ok(Some(from.clone())),
             (Place::Outside(path), b"..") => parent_of(path),
-            (Place::Outside(path), _) if path == DESCRIPTORS => {
+            (Place::Outside(path), _) if self.is_descriptors(path) => {
                 let place = text().parse().ok().and_then(|fd| self.place_of(fd).ok());
-                return Ok(place.filter(|place| place.node().is_some()));
+                return Ok(place.filter(|place| place.node().is_some() || self.is_isolated()));
             }
             (Place::Outside(path), _) => [path, &*text()].join("/"),
             (&Place::Inside(Node { mount, file: FileId::ROOT }), b"..") => {
                 parent_of(&self.layout().points[mount])
             }
             (&Place::Inside(Node { mount, file: FileId::ROOT }), _)
-                if self.layout().exits[mount].iter().any(|it| it.as_bytes() == name) =>
+                if self.leads_out(mount, &text()) =>
             {
                 format!("{}/{}", self.layout().points[mount], text())
             }
@@ -151,7 +156,21 @@ impl Sys<'_> {
         self.enter_mount(path).map(Some)
     }
 
+    /// Returns whether something outside the mounts covers this name in the root of one.
+    fn leads_out(&self, mount: usize, name: &str) -> bool {
+        let is_provided =
+            || self.guest.provide(&format!("{}/{name}", self.layout().points[mount])).is_ok();
+        self.layout().exits[mount].iter().any(|it| it == name)
+            || mount != DISK && self.is_isolated() && is_provided()
+    }
+
     pub(super) fn link_target(&mut self, place: &Place) -> Option<Vec<u8>> {
+        if let Place::Outside(path) = place
+            && self.is_isolated()
+            && let Ok(Outside::Provided(Provided::Link(target))) = self.outside(path)
+        {
+            return Some(target.into());
+        }
         let Node { mount, file } = place.node().filter(|node| !node.file.is_directory())?;
         self.volume(mount, |volume, _| volume.link_target(file).map(<[u8]>::to_vec))
     }
@@ -162,12 +181,23 @@ impl Sys<'_> {
         (directory, path): At,
         follows: &dyn Fn(bool) -> bool,
     ) -> Outcome<Resolved> {
-        let (path, root) = (self.path_argument(path)?, Place::Outside(String::new()));
-        let mut parent = if path[0] == b'/' { root.clone() } else { self.start(directory)? };
-        let mut pending: Vec<_> = components(&path).collect();
+        let path = self.path_argument(path)?;
+        self.resolve_text(directory, &path, follows)
+    }
+
+    /// Like [`Sys::resolve`], for a path that is not in the caller's memory.
+    pub(super) fn resolve_text(
+        &mut self,
+        directory: i32,
+        path: &[u8],
+        follows: &dyn Fn(bool) -> bool,
+    ) -> Outcome<Resolved> {
+        let root = Place::Outside(String::new());
+        let mut parent = if path.starts_with(b"/") { root.clone() } else { self.start(directory)? };
+        let mut pending: Vec<_> = components(path).collect();
         let (mut has_slash, mut links) = (path.ends_with(b"/"), 0);
         while let Some(last) = pending.pop() {
-            let found = self.step(&parent, &last)?;
+            let mut found = self.step(&parent, &last)?;
             let followed = found.as_ref().filter(|_| !pending.is_empty() || follows(has_slash));
             if let Some(target) = followed.and_then(|place| self.link_target(place)) {
                 links += 1;
@@ -181,7 +211,10 @@ impl Sys<'_> {
                 pending.extend(components(&target));
             } else if pending.is_empty() {
                 if let Some(Place::Outside(path)) = &found {
-                    self.outside(path)?;
+                    match self.outside(path) {
+                        Err(Failure::Errno(libc::ENOENT)) if self.is_isolated() => found = None,
+                        outcome => _ = outcome?,
+                    }
                 }
                 return Ok(Resolved { parent, last, found, has_slash });
             } else {
@@ -214,7 +247,7 @@ impl Sys<'_> {
         }
     }
 
-    fn absolute(&mut self, place: &Place) -> Outcome<Vec<u8>> {
+    pub(super) fn absolute(&mut self, place: &Place) -> Outcome<Vec<u8>> {
         match place {
             Place::Outside(path) => Ok(if path.is_empty() { "/" } else { path }.into()),
             &Place::Inside(Node { mount, file: FileId::ROOT }) => {
@@ -245,11 +278,18 @@ impl Sys<'_> {
         } else {
             let resolved = self.resolve((directory, path), &|has_slash| has_slash)?;
             let is_descriptor =
-                matches!(&resolved.parent, Place::Outside(path) if path == DESCRIPTORS);
+                matches!(&resolved.parent, Place::Outside(path) if self.is_descriptors(path));
             let place = resolved.existing()?;
             self.stat(&place)?;
             (
-                if is_descriptor { Some(self.absolute(&place)?) } else { self.link_target(&place) },
+                match place {
+                    _ if !is_descriptor => self.link_target(&place),
+                    Place::Anonymous(libc::S_IFIFO) => Some("pipe:[1]".into()),
+                    Place::Anonymous(libc::S_IFSOCK) => Some("socket:[1]".into()),
+                    Place::Anonymous(libc::S_IFCHR) => Some("/dev/null".into()),
+                    Place::Anonymous(_) => Some("anon_inode:[1]".into()),
+                    _ => Some(self.absolute(&place)?),
+                },
                 libc::EINVAL,
             )
         };
@@ -259,11 +299,13 @@ impl Sys<'_> {
         Ok(target.len())
     }
 
+    pub(super) fn working_directory(&mut self, process: ProcessId) -> Outcome<Vec<u8>> {
+        let directory = self.processes[process].files.directory.clone();
+        directory.map_or_else(|| Ok(DATA_DIR.into()), |place| self.absolute(&place))
+    }
+
     pub(super) fn getcwd(&mut self, buffer: Arg, capacity: usize) -> Outcome {
-        let mut path = match self.process().files.directory.clone() {
-            Some(place) => self.absolute(&place)?,
-            None => DATA_DIR.into(),
-        };
+        let mut path = self.working_directory(self.process_id())?;
         path.push(0);
         if path.len() > capacity {
             return errno(libc::ERANGE);

@@ -8,6 +8,8 @@ use mettle_world::disk::{Fallocate, PAGE};
 
 use super::file::LEN_MAX;
 use super::mount::{CAPACITY_BYTES, Node};
+use crate::kernel::descriptor::Kind;
+use crate::kernel::guest::Sink;
 use crate::kernel::{Outcome, Sys, errno};
 use crate::outcome::Event;
 use crate::raw::Arg;
@@ -32,6 +34,10 @@ impl Sys<'_> {
 
     pub(super) fn ftruncate(&mut self, fd: i32, len: i64) -> Outcome {
         let Ok(len) = u64::try_from(len) else { return errno(libc::EINVAL) };
+        // To the libraries that write them, the assertions are a file.
+        if matches!(self.kind(fd)?, Kind::Output(Sink::Assertions)) {
+            return Ok(0);
+        }
         let opened = self.opened(fd)?;
         match opened.place.node() {
             Some(node) if opened.can_write() => self.resize(node, len),

@@ -8,7 +8,7 @@ use super::file::LEN_MAX;
 use super::mount::{DISK, Node};
 use super::path::Place;
 use crate::kernel::descriptor::{Kind, ObjectId};
-use crate::kernel::{Outcome, Sys, errno};
+use crate::kernel::{Kernel, Outcome, Sys, errno};
 use crate::outcome::Event;
 
 impl Sys<'_> {
@@ -39,8 +39,9 @@ impl Sys<'_> {
             }
         });
         if let (Err(error), false) = (&synced.result, node.file.is_directory()) {
-            let process = self.process_id();
-            for object in self.objects.values_mut().filter(|it| it.process == process) {
+            let leader = self.process().leader;
+            let Kernel { objects, processes, .. } = &mut **self;
+            for object in objects.values_mut().filter(|it| processes[it.process].leader == leader) {
                 if let Kind::File(file) = &mut object.kind
                     && file.place == Place::Inside(node)
                 {

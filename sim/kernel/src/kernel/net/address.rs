@@ -67,24 +67,25 @@ pub(super) fn read_address(family: i32, [address, len]: [Arg; 2]) -> Outcome<Soc
 }
 
 /// Stores an address, or an empty one, in the caller's buffer, which may be null or too short.
-pub(super) fn write_address(
-    family: i32,
-    address: Option<SocketAddr>,
-    [buffer, len]: [Arg; 2],
-) -> Outcome {
-    if buffer == Arg::NULL {
-        return Ok(0);
-    }
+pub(super) fn write_address(family: i32, address: Option<SocketAddr>, buffer: [Arg; 2]) -> Outcome {
     let tag: &[u8] = &(family as u16).to_ne_bytes();
     let bytes = match (family, address.map(|it| (it.ip(), it.port().to_be_bytes()))) {
         (_, None) => Vec::new(),
-        (libc::AF_UNIX, _) => tag.to_vec(),
+        (libc::AF_NETLINK, Some((_, port))) => {
+            [tag, &[0; 2], &u32::from(u16::from_be_bytes(port)).to_ne_bytes(), &[0; 4]].concat()
+        }
         (libc::AF_INET, Some((IpAddr::V4(ip), port))) => {
             [tag, &port, &ip.octets(), &[0; 8]].concat()
         }
         (_, Some((ip, port))) => [tag, &port, &[0; 4], &as_v6(ip).octets(), &[0; 4]].concat(),
     };
-    buffer.write_bytes(&bytes[..bytes.len().min(len.read::<u32>()? as usize)])?;
-    len.write(bytes.len() as u32)?;
+    write_encoded(&bytes, buffer)
+}
+
+pub(super) fn write_encoded(address: &[u8], [buffer, len]: [Arg; 2]) -> Outcome {
+    if buffer != Arg::NULL {
+        buffer.write_bytes(&address[..address.len().min(len.read::<u32>()? as usize)])?;
+        len.write(address.len() as u32)?;
+    }
     Ok(0)
 }

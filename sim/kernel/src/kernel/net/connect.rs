@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
-use mettle_world::host::Process;
+use mettle_world::host::{Host, Process};
 use mettle_world::net::{Answer, Syn};
 use mettle_world::trace::Kind;
 
-use super::address::write_address;
+use super::address::{Route, write_address};
 use super::socket::{Connection, Dial, Socket, State, Step};
 use crate::contacts;
 use crate::kernel::descriptor::{CREATION_FLAGS, ObjectId};
@@ -104,6 +104,12 @@ impl Kernel {
         }
     }
 
+    /// Returns whether other hosts can connect to a TCP port of `host`.
+    pub fn is_listening(&self, host: Host, port: u16) -> bool {
+        let to = SocketAddr::new(host.ip(), port);
+        self.receiver(host, libc::SOCK_STREAM, Route { from: to, to }).is_some()
+    }
+
     /// Resets the connections that a socket had not yet given to its process.
     pub(super) fn reset_handshakes(&mut self, state: State) {
         self.net.with(|net, now_ns| match state {
@@ -125,6 +131,9 @@ impl Sys<'_> {
         let (id, socket) = self.socket_of(fd)?;
         let (host, local, backlog) =
             (socket.owner.host, socket.local, (backlog as usize).min(BACKLOG_MAX));
+        if socket.is_unix() {
+            return self.listen_unix(id, backlog);
+        }
         match &mut socket.state {
             State::Listening { backlog: old, .. } => *old = backlog,
             State::New => {
@@ -151,6 +160,9 @@ impl Sys<'_> {
 
     pub(super) fn accept(&mut self, fd: i32, address: [Arg; 2], flags: i32) -> Outcome {
         let (listener, &mut Socket { owner, family, kind, .. }) = self.socket_of(fd)?;
+        if family == libc::AF_UNIX {
+            return self.accept_unix(listener, address, flags);
+        }
         let (end, route) = self.blocking(listener, Direction::In, 0, |sys| {
             sys.check_descriptor_limit()?;
             match &mut sys.socket(listener)?.state {

@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 
 use super::address::{host_of, read_address, write_address};
 use super::socket::{Socket, State};
+use super::unix::write_name;
 use crate::kernel::descriptor::{CREATION_FLAGS, Kind, ObjectId};
-use crate::kernel::poll::{HUNG_UP, Readiness};
+use crate::kernel::poll::{HUNG_UP, READABLE, Readiness};
 use crate::kernel::{Kernel, Outcome, Sys, errno, escape};
 use crate::raw::Arg;
 
@@ -18,6 +19,8 @@ impl Kernel {
             &State::Connecting(dial) => return self.advance_dial(id, dial),
             State::Udp(_) => return Ok(socket.advance_udp()),
             State::Paired(_) => self.pair_events(id)?,
+            State::Accepting { waiting, .. } => READABLE * u32::from(!waiting.is_empty()),
+            State::Netlink => socket.events(true),
             State::Listening { .. } => return self.advance_listener(id),
             State::New | State::Failed | State::Closed => socket.events(true) | HUNG_UP,
         }))
@@ -28,8 +31,12 @@ impl Kernel {
         if socket.is_bridged {
             self.update_bridge(socket.owner, socket.local.port());
         }
+        self.release_name(id, &socket);
         match socket.state {
-            State::Paired(Some(peer)) => self.close_pair(peer, socket.inbox.bytes() > 0),
+            State::Paired(Some(peer)) if self.pair_peer(peer) == Some(id) => {
+                self.close_pair(peer, socket.inbox.bytes() > 0);
+            }
+            State::Accepting { waiting, .. } => self.reset_waiting(id, waiting),
             State::Connected(connection) => self.close_connection(&socket, connection.end),
             state => self.reset_handshakes(state),
         }
@@ -40,12 +47,10 @@ impl Sys<'_> {
     pub(super) fn create_socket(&mut self, family: i32, flags: i32, protocol: i32) -> Outcome {
         match family {
             libc::AF_INET | libc::AF_INET6 => {}
-            // As in a sandbox. Callers go on without the list of interfaces.
-            libc::AF_NETLINK => return errno(libc::EAFNOSUPPORT),
+            libc::AF_UNIX => return self.create_unix(flags, protocol),
+            libc::AF_NETLINK => return self.create_netlink(flags, protocol),
             _ => {
-                return escape(format!(
-                    "address family {family} is not simulated, only TCP and UDP are"
-                ));
+                return escape(format!("address family {family} is not simulated"));
             }
         }
         let kind = flags & !CREATION_FLAGS;
@@ -71,8 +76,11 @@ impl Sys<'_> {
 
     pub(super) fn bind(&mut self, fd: i32, address: [Arg; 2]) -> Outcome {
         let (id, socket) = self.socket_of(fd)?;
-        if socket.is_pair() {
-            return escape("the names of Unix sockets are not simulated");
+        match socket.family {
+            libc::AF_UNIX => return self.bind_unix(id, address),
+            // The interfaces never change, so no group has a message.
+            libc::AF_NETLINK => return Ok(0),
+            _ => {}
         }
         let (address, family) = (read_address(socket.family, address)?, address[0].read::<u16>()?);
         if host_of(socket.owner.host, address)? != socket.owner.host {
@@ -93,7 +101,8 @@ impl Sys<'_> {
         let (id, socket) = self.socket_of(fd)?;
         let family = i32::from(address[0].read::<u16>()?);
         match (&socket.state, family) {
-            (State::Paired(_), _) => return escape("the names of Unix sockets are not simulated"),
+            _ if socket.is_unix() => return self.connect_unix(id, address),
+            (State::Netlink, _) => return Ok(0),
             (State::Udp(_), libc::AF_UNSPEC) => return self.disconnect(id),
             (_, libc::AF_UNSPEC) => return escape("AF_UNSPEC is not simulated for TCP"),
             _ => {}
@@ -130,7 +139,7 @@ impl Sys<'_> {
             return errno(libc::EINVAL);
         }
         let (reads, writes) = (how != libc::SHUT_WR, how != libc::SHUT_RD);
-        let is_connected = socket.peer.is_some() || socket.is_pair();
+        let is_connected = socket.peer.is_some() || socket.is_unix();
         match socket.state {
             State::New | State::Failed | State::Closed => return errno(libc::ENOTCONN),
             State::Listening { .. } if !reads => return Ok(0),
@@ -166,6 +175,8 @@ impl Sys<'_> {
         let (_, socket) = self.socket_of(fd)?;
         match if of_peer { socket.peer } else { Some(socket.local) } {
             None => errno(libc::ENOTCONN),
+            _ if socket.is_unix() && of_peer => write_name(&socket.unix.peer.name, buffer),
+            _ if socket.is_unix() => write_name(&socket.unix.own.name, buffer),
             address => write_address(socket.family, address, buffer),
         }
     }

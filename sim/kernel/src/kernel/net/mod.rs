@@ -1,4 +1,4 @@
-//! Sockets: TCP and UDP on the simulated network, and Unix socket pairs.
+//! Sockets: TCP and UDP on the simulated network, Unix sockets, and netlink for the list of interfaces.
 //!
 //! Each protocol moves what has arrived into its socket's inbox, so that all of them share the code that receives.
 
@@ -7,8 +7,10 @@ mod bridge;
 mod catch_up;
 mod connect;
 mod inbox;
+mod interfaces;
 mod lifecycle;
 mod message;
+mod netlink;
 mod options;
 mod pair;
 mod ports;
@@ -17,6 +19,7 @@ mod socket;
 mod tcp;
 mod transfer;
 mod udp;
+mod unix;
 
 use super::io::Buffers;
 use super::{Outcome, Sys};
@@ -25,6 +28,7 @@ pub use address::resolve;
 pub(super) use ports::Ports;
 pub(super) use segments::Segmenter;
 pub(super) use socket::Socket;
+pub(super) use unix::UnixName;
 
 impl Sys<'_> {
     #[allow(

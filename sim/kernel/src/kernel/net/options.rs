@@ -4,7 +4,7 @@ use libc::{SOL_IP, SOL_IPV6, SOL_SOCKET, SOL_TCP, SOL_UDP};
 
 use super::inbox::BUFFER_BYTES;
 use super::segments::{MSS, SEND_BUFFER_BYTES};
-use super::socket::{Socket, State};
+use super::socket::Socket;
 use crate::kernel::time::{SECOND, timeval};
 use crate::kernel::{Outcome, Sys, errno, escape};
 use crate::raw::Arg;
@@ -41,14 +41,13 @@ impl Socket {
             (SOL_SOCKET, libc::SO_TYPE) => (self.kind, ReadOnly),
             (SOL_SOCKET, libc::SO_DOMAIN) => (self.family, ReadOnly),
             (SOL_SOCKET, libc::SO_ERROR) => (self.error, ReadOnly),
-            (SOL_SOCKET, libc::SO_PROTOCOL) if self.is_pair() => (0, ReadOnly),
+            (SOL_SOCKET, libc::SO_PROTOCOL) if self.is_unix() => (0, ReadOnly),
             (SOL_SOCKET, libc::SO_PROTOCOL) => {
                 (if self.is_tcp() { SOL_TCP } else { SOL_UDP }, ReadOnly)
             }
-            (SOL_SOCKET, libc::SO_ACCEPTCONN) => {
-                (matches!(self.state, State::Listening { .. }).into(), ReadOnly)
-            }
+            (SOL_SOCKET, libc::SO_ACCEPTCONN) => (self.is_listening().into(), ReadOnly),
             (SOL_SOCKET, libc::SO_RCVLOWAT | libc::SO_SNDLOWAT) => (1, ReadOnly),
+            (SOL_SOCKET, libc::SO_INCOMING_NAPI_ID | libc::SO_INCOMING_CPU) => (0, ReadOnly),
             (SOL_SOCKET, libc::SO_RCVBUF) => {
                 (if self.is_tcp() { 128 << 10 } else { BUFFER_BYTES } as i32, Buffer(2304))
             }
@@ -73,8 +72,8 @@ impl Socket {
                 | libc::IPV6_DONTFRAG,
             ) => (0, Flag),
             (SOL_TCP, libc::TCP_QUICKACK)
-            | (SOL_IP, libc::IP_MULTICAST_LOOP)
-            | (SOL_IPV6, libc::IPV6_MULTICAST_LOOP) => (1, Flag),
+            | (SOL_IP, libc::IP_MULTICAST_LOOP | libc::IP_MULTICAST_ALL)
+            | (SOL_IPV6, libc::IPV6_MULTICAST_LOOP | libc::IPV6_MULTICAST_ALL) => (1, Flag),
             (SOL_SOCKET, libc::SO_PRIORITY | libc::SO_MARK | libc::SO_BUSY_POLL)
             | (
                 SOL_TCP,
@@ -101,7 +100,8 @@ impl Socket {
             }
             // As on an older kernel. Callers probe for these.
             (SOL_UDP, libc::UDP_SEGMENT | libc::UDP_GRO)
-            | (SOL_TCP, libc::TCP_FASTOPEN_CONNECT) => return errno(libc::ENOPROTOOPT),
+            | (SOL_TCP, libc::TCP_FASTOPEN_CONNECT)
+            | (libc::SOL_NETLINK, _) => return errno(libc::ENOPROTOOPT),
             (level, name) => {
                 return escape(format!("option {name} of level {level} is not simulated"));
             }
@@ -123,7 +123,7 @@ impl Socket {
             SOL_SOCKET => true,
             SOL_TCP => self.is_tcp(),
             SOL_IPV6 => self.family == libc::AF_INET6,
-            _ => !self.is_pair(),
+            _ => !self.is_unix(),
         }
     }
 
@@ -160,7 +160,7 @@ impl Sys<'_> {
     ) -> Outcome {
         let (id, socket) = self.socket_of(fd)?;
         if !socket.has_level(option.0) {
-            return errno(if socket.is_pair() { libc::EOPNOTSUPP } else { libc::ENOPROTOOPT });
+            return errno(if socket.is_unix() { libc::EOPNOTSUPP } else { libc::ENOPROTOOPT });
         }
         match (option, len) {
             ((SOL_SOCKET, name @ (libc::SO_RCVTIMEO | libc::SO_SNDTIMEO)), 16..) => {
@@ -204,6 +204,9 @@ impl Sys<'_> {
                 [time.tv_sec, time.tv_usec].map(i64::to_ne_bytes).concat()
             }
             (SOL_SOCKET, libc::SO_LINGER) => socket.options.linger.map(i32::to_ne_bytes).concat(),
+            (SOL_SOCKET, libc::SO_PEERCRED) => {
+                socket.unix.peer.credentials.map(u32::to_ne_bytes).concat()
+            }
             (SOL_SOCKET, libc::SO_ERROR) => {
                 std::mem::take(&mut socket.error).to_ne_bytes().to_vec()
             }

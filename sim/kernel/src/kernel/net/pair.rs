@@ -1,4 +1,4 @@
-//! Unix socket pairs, of streams or of messages.
+//! Unix sockets that are connected, for streams or for messages.
 
 use super::inbox::Inbox;
 use super::socket::{Socket, State};
@@ -33,27 +33,45 @@ impl Kernel {
     }
 
     pub(super) fn write_pair(&mut self, id: ObjectId, buffers: &Buffers, start: usize) -> Outcome {
-        let (socket, rest) = (self.socket(id)?, buffers.len() - start);
-        let (capacity, is_stream) =
-            (socket.setting(libc::SOL_SOCKET, libc::SO_SNDBUF), socket.kind == libc::SOCK_STREAM);
-        let State::Paired(Some(peer_id)) = socket.state else {
+        let peer = self.pair_peer(id).filter(|peer| self.objects.contains_key(peer));
+        let socket = self.socket(id)?;
+        let Some(peer) = peer else {
             socket.inbox = Inbox::default();
+            socket.unix.senders.clear();
             return errno(if socket.peer.take().is_some() {
                 libc::ECONNREFUSED
             } else {
                 libc::ENOTCONN
             });
         };
+        self.write_to(id, peer, buffers, start)
+    }
+
+    pub(super) fn write_to(
+        &mut self,
+        id: ObjectId,
+        peer_id: ObjectId,
+        buffers: &Buffers,
+        start: usize,
+    ) -> Outcome {
+        let (socket, rest) = (self.socket(id)?, buffers.len() - start);
+        let (capacity, is_stream) =
+            (socket.setting(libc::SOL_SOCKET, libc::SO_SNDBUF), socket.kind == libc::SOCK_STREAM);
+        let sender = (!is_stream).then(|| socket.unix.own.name.clone());
         let peer = self.socket(peer_id)?;
         let len = match capacity.saturating_sub(peer.inbox.memory()) {
             _ if peer.is_read_shut => return errno(libc::EPIPE),
             _ if is_stream && rest == 0 => return Ok(0),
             _ if !is_stream && capacity < rest => return errno(libc::EMSGSIZE),
-            0 => return errno(libc::EAGAIN),
+            0 => {
+                peer.unix.writers.insert(id);
+                return errno(libc::EAGAIN);
+            }
             room if is_stream => rest.min(room.max(libc::PIPE_BUF)),
             _ => rest,
         };
         peer.inbox.push(buffers.gather_range(start..start + len)?, None);
+        peer.unix.senders.extend(sender);
         self.refresh_with_edge(peer_id, READABLE);
         Ok(len)
     }
@@ -83,12 +101,8 @@ impl Sys<'_> {
     /// Creates a pair of the type that `flags` includes.
     pub fn add_pair(&mut self, flags: i32) -> Outcome<[i32; 2]> {
         self.add_two(|sys, peer, _| {
-            let socket = Socket::new(
-                sys.process().socket_owner,
-                libc::AF_UNIX,
-                flags & !CREATION_FLAGS,
-                State::Paired(Some(peer)),
-            );
+            let mut socket = sys.unix_socket(flags & !CREATION_FLAGS, State::Paired(Some(peer)));
+            socket.unix.peer = socket.unix.own.clone();
             sys.add_socket(Socket { peer: Some(socket.local), ..socket }, flags)
         })
     }

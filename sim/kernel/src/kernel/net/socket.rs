@@ -10,6 +10,7 @@ use mettle_world::net::EndId;
 use super::address::{Route, wildcard};
 use super::catch_up::CatchUp;
 use super::inbox::Inbox;
+use super::unix::Unix;
 use crate::kernel::descriptor::{Kind, ObjectId};
 use crate::kernel::poll::{ENDED, ERROR, HUNG_UP, READABLE, WRITABLE};
 use crate::kernel::{Kernel, Outcome, Sys, errno, now_ns};
@@ -37,6 +38,7 @@ pub(in crate::kernel) struct Socket {
     pub(super) is_connect_pending: bool,
     /// Whether it takes connections from the network's own backlog too.
     pub(super) is_bridged: bool,
+    pub(super) unix: Unix,
 }
 
 #[derive(Clone, Default)]
@@ -48,7 +50,7 @@ pub(super) struct Options {
 }
 
 pub(super) enum State {
-    /// A TCP socket before `listen` or `connect`.
+    /// A TCP or Unix socket before `listen` or `connect`.
     New,
     Listening {
         backlog: usize,
@@ -62,8 +64,14 @@ pub(super) enum State {
     Closed,
     /// A UDP socket, with the packets in flight to it in the order of their arrival times (ns).
     Udp(VecDeque<(u64, Packet)>),
-    /// One end of a pair, with the other end until that is closed.
+    /// A Unix socket that is connected or sends datagrams, with its peer until that is closed.
     Paired(Option<ObjectId>),
+    /// A Unix socket that listens, with the ends that `accept` will return.
+    Accepting {
+        backlog: usize,
+        waiting: VecDeque<ObjectId>,
+    },
+    Netlink,
 }
 
 pub(super) enum Packet {
@@ -148,15 +156,24 @@ impl Socket {
             has_fin: false,
             is_connect_pending: false,
             is_bridged: false,
+            unix: Unix::default(),
         }
     }
 
-    pub(in crate::kernel) fn is_pair(&self) -> bool {
+    pub(in crate::kernel) fn is_paired(&self) -> bool {
+        matches!(self.state, State::Paired(Some(_)))
+    }
+
+    pub(super) fn is_listening(&self) -> bool {
+        matches!(self.state, State::Listening { .. } | State::Accepting { .. })
+    }
+
+    pub(super) fn is_unix(&self) -> bool {
         self.family == libc::AF_UNIX
     }
 
     pub(super) fn is_tcp(&self) -> bool {
-        self.kind == libc::SOCK_STREAM && !self.is_pair()
+        self.kind == libc::SOCK_STREAM && !self.is_unix()
     }
 
     /// Returns an option that was set to a value other than 0.
@@ -199,7 +216,7 @@ impl Socket {
     /// Returns the result of `FIONREAD`.
     pub(in crate::kernel) fn available(&self) -> Outcome {
         match (&self.state, self.kind) {
-            (State::Listening { .. }, _) => errno(libc::EINVAL),
+            (State::Listening { .. } | State::Accepting { .. }, _) => errno(libc::EINVAL),
             (_, libc::SOCK_DGRAM) => Ok(self.inbox.first().map_or(0, |(bytes, _)| bytes.len())),
             _ => Ok(self.inbox.bytes()),
         }

@@ -5,6 +5,7 @@ use mettle_world::host::Host;
 
 use super::address::{Route, read_address, write_address};
 use super::socket::{Socket, State};
+use super::unix::write_name;
 use crate::contacts;
 use crate::kernel::io::{Buffers, Direction, partial};
 use crate::kernel::{Outcome, Sys, errno, escape, now_ns};
@@ -16,6 +17,8 @@ pub(super) struct Received {
     pub(super) len: usize,
     pub(super) is_truncated: bool,
     pub(super) route: Option<Route>,
+    /// The name of the Unix socket that has sent it.
+    sender: Option<Vec<u8>>,
 }
 
 fn check_flags(flags: i32, known: i32) -> Outcome<()> {
@@ -49,6 +52,7 @@ impl Socket {
         }
         self.take_error()?;
         match self.state {
+            State::New | State::Accepting { .. } if self.is_unix() => errno(libc::EINVAL),
             State::New | State::Listening { .. } => errno(libc::ENOTCONN),
             _ if self.is_read_shut => Ok(*done),
             _ => errno(libc::EAGAIN),
@@ -63,8 +67,10 @@ impl Socket {
         };
         let copied = buffers.scatter(bytes)?;
         let len = if flags & MSG_TRUNC == 0 { copied } else { bytes.len() };
-        let received = Received { len, is_truncated: copied < bytes.len(), route: *route };
+        let sender = self.unix.senders.front().filter(|name| !name.is_empty()).cloned();
+        let received = Received { len, is_truncated: copied < bytes.len(), route: *route, sender };
         if flags & MSG_PEEK == 0 {
+            self.unix.senders.pop_front();
             self.inbox.pop();
         }
         Ok(received)
@@ -81,29 +87,33 @@ impl Sys<'_> {
     ) -> Outcome {
         let (id, socket) = self.socket_of(fd)?;
         buffers.check_addresses()?;
-        let (is_pair, is_stream) = (socket.is_pair(), socket.kind == libc::SOCK_STREAM);
+        let (is_unix, is_stream) = (socket.is_unix(), socket.kind == libc::SOCK_STREAM);
         check_flags(
             flags,
             libc::MSG_EOR | libc::MSG_CONFIRM | (libc::MSG_MORE * i32::from(is_stream)),
         )?;
         let to = match address {
+            _ if matches!(socket.state, State::Netlink) => {
+                return self.answer_netlink(id, &buffers.gather()?);
+            }
             [at, len] if at == Arg::NULL || len.int() == 0 || socket.is_tcp() => None,
-            _ if is_pair => return escape("the names of Unix sockets are not simulated"),
+            _ if is_unix => return self.send_to_name(id, buffers, flags, address),
             _ => Some(read_address(socket.family, address)?),
         };
         let len = self.write_whole(id, flags, buffers.len(), |sys, sent| {
             let socket = sys.socket(id)?;
-            if sent == 0 && !(is_pair && is_stream) {
+            if sent == 0 && !(is_unix && is_stream) {
                 socket.take_error()?;
             }
             match socket.state {
                 _ if socket.is_write_shut => errno(libc::EPIPE),
                 State::Paired(_) => sys.write_pair(id, buffers, sent),
+                _ if is_unix => errno(libc::ENOTCONN),
                 State::Udp(_) => sys.send_udp(id, buffers, to),
                 _ => sys.write_tcp(id, buffers, sent, flags),
             }
         })?;
-        if !is_pair {
+        if !is_unix {
             self.totals.bytes_sent += len as u64;
             let peer = to.or_else(|| self.socket(id).ok()?.peer);
             if let Some(peer) = peer.and_then(|it| Host::of(it.ip().to_canonical())) {
@@ -152,10 +162,20 @@ impl Sys<'_> {
             if let Some(peer) = peer {
                 sys.refresh(peer);
             }
+            if outcome.is_ok() && family == libc::AF_UNIX {
+                sys.wake_writers(id, peer);
+            }
             outcome
         });
         received.len = partial(outcome, done)?;
-        write_address(family, received.route.map(|route| route.from), from)?;
+        match &received.sender {
+            Some(name) => write_name(name, from)?,
+            // The kernel has the port 0.
+            None if family == libc::AF_NETLINK => {
+                write_address(family, Some(([0; 4], 0).into()), from)?
+            }
+            None => write_address(family, received.route.map(|route| route.from), from)?,
+        };
         Ok(received)
     }
 }

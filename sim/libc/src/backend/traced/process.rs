@@ -11,12 +11,12 @@ use std::task::{Context, Poll, Waker};
 
 use mettle_exec::Machines;
 use mettle_kernel::process::ProcessId;
-use mettle_kernel::{ExitStatus, signal};
+use mettle_kernel::{DATA_DIR, ExitStatus, signal};
 use mettle_world::host::Host;
 
 use super::agenda::{self, Due};
 use super::messages::Inbox;
-use crate::backend::{inspect, lock, output, threads};
+use crate::backend::{DELAYS, READABLE, inspect, lock, locked, output, threads};
 use crate::command::{Command, Server};
 use crate::outcome::{Escape, Exit};
 use crate::raw::{self, message};
@@ -24,6 +24,10 @@ use crate::stack::ThreadStack;
 
 /// The number of lines of output in the reason for an exit.
 const QUOTED_LINES: usize = 2;
+
+/// Antithesis's SDKs write to the file that the first variable names, and scripts to `sdk.jsonl` in the second.
+const ASSERTION_VARIABLES: [&str; 2] = ["ANTITHESIS_SDK_LOCAL_OUTPUT", "ANTITHESIS_OUTPUT_DIR"];
+const ASSERTIONS: [&str; 2] = ["/dev/antithesis/sdk.jsonl", "/dev/antithesis"];
 
 pub(super) struct Process {
     pub(super) id: ProcessId,
@@ -46,9 +50,60 @@ fn locate(program: &Path) -> io::Result<PathBuf> {
     found.ok_or_else(|| io::Error::other(format!("cannot run {name:?}: it is not in PATH")))
 }
 
-fn convert(given: Command) -> io::Result<mettle_exec::Command> {
-    let name = given.program.file_name().unwrap_or_default().to_string_lossy();
-    let mut command = mettle_exec::Command::new(locate(&given.program)?).name(&name);
+/// Describes the program. An isolated node does not see its real path, so its runs do not depend on that.
+fn program(given: &Command, is_isolated: bool) -> io::Result<mettle_exec::Command> {
+    let name = given.program.to_string_lossy();
+    if given.is_inside {
+        return Ok(mettle_exec::Command::inside(&name).name(&name));
+    }
+    let real = locate(&given.program)?;
+    let shown = real.canonicalize().ok().filter(|_| !is_isolated);
+    let command = mettle_exec::Command::new(&real);
+    Ok(match shown {
+        Some(path) if path == given.program => command.path(name.to_string()).name(&name),
+        Some(path) => command.path(path.to_string_lossy().into()).name(&file_name(&real)),
+        None => command.name(&file_name(&real)),
+    })
+}
+
+fn file_name(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into()
+}
+
+/// Lets the listener have a command's assertions, answers and escapes.
+fn with_notices(
+    mut command: mettle_exec::Command,
+    given: &mut Command,
+    host: Host,
+) -> mettle_exec::Command {
+    for (index, name) in ASSERTION_VARIABLES.into_iter().enumerate() {
+        let value = given.env.entry(name.to_owned()).or_default();
+        if !value.starts_with('/') || Path::new(value).starts_with(DATA_DIR) {
+            ASSERTIONS[index].clone_into(value);
+        }
+        command = command.assertions(&if index == 0 {
+            value.clone()
+        } else {
+            format!("{}/sdk.jsonl", value.trim_end_matches('/'))
+        });
+    }
+    if given.reads_requests {
+        command = command.reads_requests();
+    }
+    command.survives_escapes().delays(locked(&DELAYS).clone()).on_notice(move |notice| {
+        if let Some(listener) = &mut *locked(&output::LISTENER) {
+            listener(host, notice);
+        }
+    })
+}
+
+fn convert(mut given: Command, host: Host, is_isolated: bool) -> io::Result<mettle_exec::Command> {
+    let mut command = program(&given, is_isolated)?.user(given.user);
+    if !is_isolated && locked(&output::LISTENER).is_some() {
+        command = with_notices(command, &mut given, host);
+    }
+    command = READABLE.get().into_iter().flatten().fold(command, mettle_exec::Command::readable);
+    command = given.mounts.iter().fold(command, |command, (path, real)| command.mount(path, real));
     for (name, value) in &given.env {
         if name.is_empty() || name.contains('=') {
             return Err(io::Error::other(format!("{name:?} cannot name an environment variable")));
@@ -71,7 +126,7 @@ impl Process {
         let is_isolated = server.is_some();
         let (inbox, due) = (Rc::new(RefCell::new(Inbox::new(host, server))), Arc::<Due>::default());
         let (lines, messages, timer) = (inbox.clone(), inbox.clone(), due.clone());
-        let mut command = convert(command)?
+        let mut command = convert(command, host, is_isolated)?
             .on_line(move |line| lines.borrow_mut().print(line))
             .on_event(move |event| output::report(host, Ok(event)));
         if is_isolated {
@@ -125,7 +180,10 @@ impl Process {
 
     pub(super) fn stacks(&self) -> Vec<ThreadStack> {
         let mut ids: Vec<_> = lock().threads.keys().copied().collect();
-        ids.retain(|id| lock().threads[id].process == self.id);
+        ids.retain(|id| {
+            let kernel = lock();
+            kernel.processes[kernel.threads[id].process].leader == self.id
+        });
         let stack = |id| {
             self.future.inspect(id);
             inspect::describe(&lock().threads[&id], self.inbox.borrow_mut().take_stack())

@@ -1,0 +1,239 @@
+//! The read-only files of a host: its command's files and mounts, and the shared libraries of the real machine.
+
+mod etc;
+mod initial;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use mettle_kernel::{Contents, DATA_DIR, Outcome, Provided, Sink, errno, escape};
+use mettle_world::host::Host;
+
+use crate::files::{UsedFiles, unreadable};
+
+/// Where loaders search. In the simulation they all exist, and each has the libraries of all.
+const LIBRARY_DIRECTORIES: [&str; 7] = [
+    "/lib/x86_64-linux-gnu",
+    "/usr/lib/x86_64-linux-gnu",
+    "/lib64",
+    "/usr/lib64",
+    "/lib",
+    "/usr/lib",
+    "/usr/local/lib",
+];
+/// The directories that the kernel serves. A file may lie in one, but cannot replace it.
+const MOUNTED: [&str; 4] = [DATA_DIR, "/tmp", "/var/tmp", "/run"];
+/// Real directories whose contents differ between runs.
+const VOLATILE: [&str; 3] = ["/dev", "/proc", "/sys"];
+/// Maximum number of paths whose lookup is remembered.
+const FOUND_MAX: usize = 1 << 16;
+
+/// What a command brings to its machine, by simulated path.
+#[derive(Default)]
+pub(crate) struct Supplies {
+    pub(crate) files: BTreeMap<String, Bytes>,
+    pub(crate) mounts: BTreeMap<String, PathBuf>,
+    pub(crate) readable: Vec<PathBuf>,
+    pub(crate) libraries: Vec<PathBuf>,
+    pub(crate) assertions: Vec<String>,
+}
+
+/// An entry, and its real path if it has one.
+type Found = (Provided, Option<PathBuf>);
+
+pub(crate) struct View {
+    files: BTreeMap<String, Bytes>,
+    /// The real paths have no links.
+    mounts: BTreeMap<String, PathBuf>,
+    libraries: Vec<PathBuf>,
+    assertions: Vec<String>,
+    pub(crate) used: UsedFiles,
+    found: RefCell<BTreeMap<String, Option<Found>>>,
+}
+
+/// Returns the rest of `path` if it is `directory` or lies in it. The root is the empty string.
+fn within<'p>(path: &'p str, directory: &str) -> Option<&'p str> {
+    let rest = path.strip_prefix(directory)?;
+    if rest.is_empty() { Some(rest) } else { rest.strip_prefix('/') }
+}
+
+fn is_program(bytes: &[u8]) -> bool {
+    bytes.starts_with(b"#!") || bytes.starts_with(b"\x7fELF")
+}
+
+fn is_volatile(real: &Path) -> bool {
+    VOLATILE.iter().any(|it| real.starts_with(it))
+}
+
+/// Fails unless a file or a directory can be at `path`.
+fn check_place(path: &str, is_directory: bool) -> io::Result<()> {
+    let problem = if !path.starts_with('/')
+        || path.split('/').skip(1).any(|name| matches!(name, "" | "." | ".."))
+    {
+        "use an absolute path other than /, without `.`, `..` or a slash at its end"
+    } else if within(path, "/dev").is_some() {
+        "use a path outside /dev"
+    } else if !is_directory && MOUNTED.iter().any(|it| within(it, path).is_some()) {
+        "the machine has a directory there"
+    } else {
+        return Ok(());
+    };
+    Err(io::Error::new(ErrorKind::InvalidInput, format!("cannot provide {path:?}: {problem}")))
+}
+
+/// Returns whether a real file can appear at this path as it is.
+pub(crate) fn can_show(path: &str) -> bool {
+    check_place(path, true).is_ok()
+        && within(path, DATA_DIR).is_none()
+        && !is_volatile(path.as_ref())
+}
+
+impl View {
+    pub(crate) fn new(
+        supplies: Supplies,
+        host: Host,
+        user: u32,
+        used: UsedFiles,
+    ) -> io::Result<View> {
+        let Supplies { mut files, mut mounts, readable, libraries, assertions } = supplies;
+        files.keys().try_for_each(|path| check_place(path, false))?;
+        for (path, real) in &mut mounts {
+            *real = fs::canonicalize(&real).map_err(|error| unreadable(real, &error))?;
+            check_place(path, real.is_dir())?;
+            if is_volatile(real) || !real.is_dir() && !real.is_file() {
+                return Err(unreadable(
+                    real,
+                    &io::Error::other("it is not an ordinary file or directory"),
+                ));
+            }
+        }
+        for path in readable {
+            let point = path
+                .components()
+                .collect::<PathBuf>()
+                .to_string_lossy()
+                .trim_end_matches('/')
+                .to_owned();
+            if let (Ok(real), true) = (fs::canonicalize(path), point.is_empty() || can_show(&point))
+            {
+                mounts.entry(point).or_insert(real);
+            }
+        }
+        for directory in &libraries {
+            fs::read_dir(directory).map_err(|error| unreadable(directory, &error))?;
+        }
+        for (path, text) in
+            etc::files(host, user).into_iter().filter(|it| !mounts.contains_key(it.0))
+        {
+            files.entry(path.into()).or_insert(text.into());
+        }
+        // On a virtual machine with this device, AWS-LC seeds from the kernel. Its jitter source would trap for a second.
+        files.insert("/dev/sysgenid".into(), Bytes::from_static(&[0; 4]));
+        Ok(View { files, mounts, libraries, assertions, used, found: RefCell::default() })
+    }
+
+    pub(crate) fn provide(&self, path: &str) -> Outcome<Provided> {
+        self.find(path).map_or_else(|| errno(libc::ENOENT), |(provided, _)| Ok(provided))
+    }
+
+    pub(crate) fn read(&self, path: &str) -> Outcome<Contents> {
+        match (self.files.get(path), self.find(path)) {
+            (Some(bytes), _) => Ok(Contents::Bytes(bytes.clone())),
+            (None, Some((_, Some(real)))) => {
+                self.used.read(&real).or_else(|error| escape(error.to_string()))
+            }
+            _ => errno(libc::ENOENT),
+        }
+    }
+
+    pub(crate) fn list(&self, path: &str) -> Outcome<Vec<String>> {
+        let own = self.paths().filter_map(|it| within(it, path)?.split_terminator('/').next());
+        let mut names: Vec<String> = own.map(str::to_owned).collect();
+        if let Some((Provided::Directory, Some(real))) = self.find(path) {
+            names.extend(self.used.list(&real).or_else(|error| escape(error.to_string()))?);
+        }
+        Ok(names)
+    }
+
+    /// Returns the paths whose parents exist for their sake.
+    fn paths(&self) -> impl Iterator<Item = &str> {
+        let given = self.files.keys().chain(self.mounts.keys()).chain(&self.assertions);
+        given.map(String::as_str).chain(LIBRARY_DIRECTORIES)
+    }
+
+    fn find(&self, path: &str) -> Option<Found> {
+        let mut known = self.found.borrow_mut();
+        if let Some(found) = known.get(path) {
+            return found.clone();
+        }
+        if known.len() == FOUND_MAX {
+            known.clear();
+        }
+        known.entry(path.to_owned()).or_insert(self.search(path)).clone()
+    }
+
+    fn search(&self, path: &str) -> Option<Found> {
+        if self.assertions.iter().any(|it| it == path) {
+            return Some((Provided::Device(Sink::Assertions), None));
+        }
+        if let Some(bytes) = self.files.get(path) {
+            let (len, is_executable) = (bytes.len() as u64, is_program(bytes));
+            return Some((Provided::File { len, is_executable, modified_s: None }, None));
+        }
+        let is_parent = || self.paths().any(|it| within(it, path).is_some());
+        library(path, &self.libraries)
+            .or_else(|| self.mounted(path))
+            .or_else(|| library(path, &LIBRARY_DIRECTORIES))
+            .or_else(|| is_parent().then_some((Provided::Directory, None)))
+    }
+
+    /// A link leads to where the machine has its final target. If it has that nowhere, the link is the target itself.
+    fn mounted(&self, path: &str) -> Option<Found> {
+        let (root, rest) = self
+            .mounts
+            .iter()
+            .rev()
+            .find_map(|(point, real)| Some((real, within(path, point)?)))?;
+        let real = if rest.is_empty() { root.clone() } else { root.join(rest) };
+        if !fs::symlink_metadata(&real).ok()?.is_symlink() {
+            return describe(real);
+        }
+        let target = fs::canonicalize(real).ok()?;
+        let shown = self.mounts.iter().filter(|(point, _)| within(point, DATA_DIR).is_none());
+        let places = shown.filter_map(|(point, real)| {
+            let rest = target.strip_prefix(real).ok()?.to_str()?;
+            Some((
+                Path::new(point) != real,
+                if rest.is_empty() { point.clone() } else { format!("{point}/{rest}") },
+            ))
+        });
+        match places.min() {
+            Some((_, place)) => Some((Provided::Link(place), None)),
+            None => describe(target),
+        }
+    }
+}
+
+/// Finds a library that a loader asks for, in these real directories.
+fn library(path: &str, directories: &[impl AsRef<Path>]) -> Option<Found> {
+    let (directory, name) = path.rsplit_once('/')?;
+    let is_wanted = LIBRARY_DIRECTORIES.contains(&directory)
+        && name.split('.').skip(1).any(|part| part == "so");
+    let mut candidates = directories.iter().filter(|_| is_wanted).map(|it| it.as_ref().join(name));
+    describe(candidates.find(|it| it.is_file())?)
+}
+
+/// A file keeps its real time, because the caches of Python and Java are valid only for that.
+fn describe(real: PathBuf) -> Option<Found> {
+    let metadata = fs::metadata(&real).ok().filter(|_| !is_volatile(&real))?;
+    let (len, is_executable) = (metadata.len(), metadata.mode() & 0o111 != 0);
+    let file = Provided::File { len, is_executable, modified_s: Some(metadata.mtime()) };
+    let provided =
+        if metadata.is_dir() { Provided::Directory } else { metadata.is_file().then_some(file)? };
+    Some((provided, Some(real)))
+}
