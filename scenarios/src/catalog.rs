@@ -147,7 +147,7 @@ impl<'a> Catalog<'a> {
         check_script: CheckScript,
     ) -> Result<Scenario, LoadError> {
         read(
-            &self.layers(path)?,
+            (&self.layers(path)?, &[]),
             probes,
             MEMBERS_MAX,
             &name_of(path),

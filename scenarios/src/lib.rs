@@ -19,6 +19,7 @@ pub mod scenario;
 pub mod seeds;
 pub mod settings;
 pub mod swarm;
+pub mod system;
 pub mod tape;
 pub mod time;
 

@@ -13,18 +13,25 @@ pub struct Loader<'a> {
     probes: &'a [&'a str],
     members_max: u32,
     overrides: Option<(&'a str, &'a str)>,
+    system_defaults: Option<&'a str>,
 }
 
 impl<'a> Loader<'a> {
     /// Creates a loader for a system with these probes, and up to this many members.
     pub fn new(probes: &'a [&'a str], members_max: u32) -> Loader<'a> {
-        Loader { probes, members_max, overrides: None }
+        Loader { probes, members_max, overrides: None, system_defaults: None }
     }
 
     /// Lets the keys in the TOML `text` replace those of a scenario. `file` is the name to show in errors.
     #[must_use]
     pub fn with_overrides(self, file: &'a str, text: &'a str) -> Loader<'a> {
         Loader { overrides: Some((file, text)), ..self }
+    }
+
+    /// Accepts the keys of a [system file](crate::system), and lets those in the TOML `defaults` stand in for missing ones.
+    #[must_use]
+    pub fn for_system_file(self, defaults: &'a str) -> Loader<'a> {
+        Loader { system_defaults: Some(defaults), ..self }
     }
 
     /// Loads a scenario file.
@@ -38,7 +45,12 @@ impl<'a> Loader<'a> {
         if let Some((file, text)) = self.overrides {
             layers.add_overrides(file, text);
         }
-        read(&layers, self.probes, self.members_max, name, None, |_| Ok(()))
+        let mut further_keys = &[][..];
+        if let Some(text) = self.system_defaults {
+            layers.add_defaults("the defaults of a system file", text);
+            further_keys = &crate::system::KEYS;
+        }
+        read((&layers, further_keys), self.probes, self.members_max, name, None, |_| Ok(()))
     }
 
     /// Parses a plan, as [`Plan::parse`] does.

@@ -116,7 +116,7 @@ fn read_file(
 ) -> Result<Scenario, LoadError> {
     let layers =
         Layers::load(&path.display().to_string(), &text_of(path)?, &crate::file::read_text)?;
-    read(&layers, probes, MEMBERS_MAX, &name_of(path), guarantees, |_| Ok(()))
+    read((&layers, &[]), probes, MEMBERS_MAX, &name_of(path), guarantees, |_| Ok(()))
 }
 
 /// Returns the text of a scenario file.
@@ -147,7 +147,7 @@ pub fn name_of(path: &Path) -> String {
 /// Parses a scenario from its text. `file` is the name to show in errors.
 pub fn parse(file: &str, name: &str, text: &str, probes: &[&str]) -> Result<Scenario, LoadError> {
     read(
-        &Layers::load(file, text, &crate::file::read_text)?,
+        (&Layers::load(file, text, &crate::file::read_text)?, &[]),
         probes,
         MEMBERS_MAX,
         name,
@@ -161,8 +161,13 @@ pub fn written_keys(file: &str, text: &str) -> Result<BTreeSet<String>, LoadErro
     Layers::load(file, text, &crate::file::read_text)?.keys()
 }
 
+pub(crate) fn check_top_level(root: &Section<'_>, further_keys: &[&str]) -> Result<(), LoadError> {
+    let own = schema::keys().into_iter().map(|spec| spec.key);
+    root.only(&own.chain(further_keys.iter().copied()).collect::<Vec<_>>())
+}
+
 pub(crate) fn read(
-    layers: &Layers,
+    (layers, further_keys): (&Layers, &[&str]),
     probes: &[&str],
     members_max: u32,
     name: &str,
@@ -173,8 +178,7 @@ pub(crate) fn read(
     let source = Source { layers, probes, known_keys: schema::known_keys, warnings };
     let table = layers.merged()?;
     let root = Section::new(source, TOP_LEVEL, 0..0, &table);
-    let allowed: Vec<&str> = schema::keys().iter().map(|spec| spec.key).collect();
-    root.only(&allowed)?;
+    check_top_level(&root, further_keys)?;
     let title = root.required("title")?;
     let why = root.required("why")?;
     let Cluster { members, settings: cluster, converge_ns } = Cluster::load(&root, members_max)?;

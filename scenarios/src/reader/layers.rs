@@ -48,9 +48,18 @@ impl Layers {
 
     /// Adds keys that replace those of all files.
     pub(crate) fn add_overrides(&mut self, file: &str, text: &str) {
+        self.add(file, text, true);
+    }
+
+    /// Adds keys that apply unless a file has them.
+    pub(crate) fn add_defaults(&mut self, file: &str, text: &str) {
+        self.add(file, text, false);
+    }
+
+    fn add(&mut self, file: &str, text: &str, overrides: bool) {
         let offset = self.0.last().map_or(0, |last| last.padded.len() + 1);
         let padded = " ".repeat(offset) + text;
-        self.0.push(Layer { file: file.to_owned(), padded, offset, overrides: true });
+        self.0.push(Layer { file: file.to_owned(), padded, offset, overrides });
     }
 
     /// Returns the top-level table, in which each file overrides those that it extends.

@@ -56,6 +56,24 @@ impl<'s> Section<'s> {
         }
     }
 
+    /// Reads a table whose values are all strings. `shown` is its name in errors.
+    pub(crate) fn string_table(
+        &self,
+        key: &str,
+        shown: &str,
+    ) -> Result<Vec<(&'s str, Located<&'s str>)>, LoadError> {
+        let Some(section) = self.section(key, shown)? else { return Ok(Vec::new()) };
+        let names = section.table.keys().map(|name| name.get_ref().as_ref());
+        names
+            .filter_map(|name| Some(section.string(name).transpose()?.map(|text| (name, text))))
+            .collect()
+    }
+
+    /// Creates the error for a string that was read from this table.
+    pub(crate) fn reject(&self, found: &Located<&str>, problem: String, remedy: &str) -> LoadError {
+        self.source.complain(found.span.clone(), problem).remedy(remedy).into()
+    }
+
     /// Reads a list of exactly two strings. Returns `None` if the value is not a list.
     pub(crate) fn pair(&self, key: &str) -> Result<Option<[Located<&'s str>; 2]>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(None) };

@@ -23,7 +23,7 @@ pub(crate) const MARKER: &str = "\nmettle-result ";
 
 /// What the child reads from its standard input: first the run, and the [`Output`] only once that has ended. So the
 /// heap is the same during the run, whatever is wanted of it.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Job {
     /// Where in the test's source the system was defined.
     pub(crate) site: String,
@@ -33,6 +33,8 @@ pub(crate) struct Job {
     pub(crate) fork: Option<Fork>,
     /// Whether the trace keeps even the thread switches, to compare two runs.
     pub(crate) keeps_all_events: bool,
+    /// The computations at which earlier attempts at this run got stuck.
+    pub(crate) delays: Vec<[u64; 2]>,
     /// The index of the crash whose disk is wanted. It is sent with a fixed width, so that it moves no allocation.
     #[serde(skip)]
     pub(crate) exported_crash: Option<usize>,
@@ -41,10 +43,12 @@ pub(crate) struct Job {
 }
 
 /// What is wanted of a run, besides its verdict.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Output {
     /// The directory to write a report to, and the program that it names.
     pub(crate) report: Option<(PathBuf, Program)>,
+    /// The directory that gets the log of a run without a verdict, if no report is wanted.
+    pub(crate) error_report: Option<PathBuf>,
     /// A time whose surrounding events are wanted (ns).
     pub(crate) around_ns: Option<u64>,
     /// Whether the stacks of a hang or a panic are wanted even without a report.
@@ -87,6 +91,14 @@ pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> Result<T,
     read().map_err(|error| format!("cannot read the job: {error}"))
 }
 
+/// Why a run has no verdict.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Aborted {
+    pub(crate) reason: String,
+    /// The computation that would not end, if that is the reason.
+    pub(crate) stuck: Option<[u64; 2]>,
+}
+
 /// The result of a run that has a verdict.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Judged {
@@ -95,7 +107,7 @@ pub(crate) struct Judged {
     pub(crate) crashes: Vec<Crash>,
     /// The events just before and just after [`Output::around_ns`].
     pub(crate) events: [Vec<String>; 2],
-    /// The abridged stacks of a hang or a panic, if they were wanted.
+    /// The abridged stacks of a hang or a panic, if they were wanted, and the output of a program that has failed.
     pub(crate) stacks: Vec<String>,
     /// Is present only if the stacks were wanted, because hashing takes time.
     pub(crate) executables: Option<Executables>,

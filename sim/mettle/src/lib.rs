@@ -45,7 +45,7 @@
 //! ```
 //!
 //! With [`Sim::isolated`], each node is a process with its own statics. [`Sim::commands`] runs executables in any
-//! language.
+//! language, and the command `mettle` does so without any Rust.
 //!
 //! A system without a linearizable model has [scripts](Sim::script), [invariants](Sim::invariant) and
 //! [final checks](Sim::final_check) instead. Its own code may use [`always!`], [`sometimes!`], [`probe!`] and
@@ -78,6 +78,7 @@ mod script;
 mod sim;
 mod stacks;
 mod system;
+mod system_file;
 mod tools;
 mod verdict;
 
@@ -92,6 +93,6 @@ pub use role::Role;
 pub use rules::FileSystem;
 pub use script::Context;
 pub use sim::{Cluster, Sim};
-#[doc(hidden)]
-pub use tools::cargo_mettle;
 pub use tools::{Failure, Problem, Summary};
+#[doc(hidden)]
+pub use tools::{cargo_mettle, mettle_command};

@@ -23,11 +23,12 @@ const RECOVERY_SLOWDOWN: u64 = 8;
 
 /// Draws the plan of one seed, with all its operations.
 pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
-    let mut plan = mettle_plans::planner::without_quiet_period(scenario, seed, &[], &probes());
+    let mut plan =
+        mettle_plans::planner::without_quiet_period(scenario, seed, &[], &probes(system));
     // The planner thins out a swarm's traffic to suit Mettle's own server.
     let mut stream = Streams::new(seed).open("plan pace", 0, 0);
     plan.traffic.pace_ns = scenario.traffic.pace_ns.draw(&mut stream);
-    let own = names_of(Kind::Probe);
+    let own = [names_of(Kind::Probe), system.probes.clone()].concat();
     let aims = if own.is_empty() { &PROBES[..] } else { &own };
     // A swarm draws states of Mettle's own server as triggers, classes of its files, and its graceful stop.
     for planned in &mut plan.faults {
@@ -128,7 +129,7 @@ fn tape(plan: &Plan, system: &System, quiet: Range<u64>) -> Tape {
 
 /// Parses a plan from a file, and rejects it if this system cannot run it.
 pub(crate) fn parse(file: &str, text: &str, system: &System) -> Result<Plan, String> {
-    let plan = Loader::new(&probes(), NODES_MAX)
+    let plan = Loader::new(&probes(system), NODES_MAX)
         .parse_plan(file, text)
         .map_err(|error| error.to_string())?;
     validate(&plan, system).map_err(|error| format!("{file}: {error}"))?;
@@ -186,7 +187,7 @@ mod tests {
             load(&Source::Faults("kill".to_owned()), &Options::new(), "test", &system).unwrap();
         let (plan, span_ns) = (plan(&scenario, 0, &system), system.rules.recovery_ns);
         let faulty_ns =
-            mettle_plans::planner::without_quiet_period(&scenario, 0, &[], &probes()).duration_ns;
+            mettle_plans::planner::without_quiet_period(&scenario, 0, &[], &PROBES).duration_ns;
         let [faulty, recovering, steady] =
             [0, faulty_ns, plan.duration_ns - span_ns].map(|from_ns| {
                 let steps = plan.tape.iter().flat_map(|tape| &tape.steps);

@@ -3,15 +3,17 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
+use std::sync::OnceLock;
 
-use mettle_checker::display::printable;
 use mettle_checker::display::row::Row;
-use mettle_libc::LogLine;
+use mettle_checker::display::{cut, printable};
+use mettle_libc::{Escape, LogLine};
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::commands::Commands;
 use mettle_reports::html::{Details, detailed_page_of_rows};
 use mettle_reports::program::{self, Program};
 use mettle_reports::timeline::{self, Annotation};
+use mettle_world::host::Host;
 use mettle_world::trace::{Columns, Keep, Kind, Line, Topic, Trace};
 
 use crate::executables::{self, Executables};
@@ -19,6 +21,7 @@ use crate::history::line;
 use crate::job::{Job, Judged, Output, read_part};
 use crate::known;
 use crate::models::Crashes;
+use crate::rules::NO_ESCAPE;
 use crate::run::{self, Ended, State};
 use crate::system::System;
 use crate::verdict::verdict;
@@ -28,6 +31,12 @@ use crate::{crash, lead_up, rules, schedule, stacks};
 const LISTED: [Kind; 5] = [Kind::Net, Kind::Disk, Kind::Client, Kind::Fault, Kind::Process];
 /// The number of events that are shown before a time, and after it.
 const AROUND: [usize; 2] = [20, 5];
+/// The limits of the output that explains a finding in a terminal.
+const QUOTED_LINES: usize = 15;
+const QUOTED_CHARS: usize = 300;
+
+/// The command that investigates reports, if it is not `cargo mettle`.
+pub(crate) static TOOL: OnceLock<&str> = OnceLock::new();
 
 pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Judged, String> {
     // Even a run without a report keeps its events, because that affects the addresses that the system gets.
@@ -36,12 +45,9 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     } else {
         Keep::Kinds(LISTED.into())
     });
-    let mut ended =
-        run::simulate(job, system, trace.clone()).map_err(|escape| escape.to_string())?;
-    if let Some(problem) = ended.state.misuse.take() {
-        return Err(problem);
-    }
+    let ended = run::simulate(job, system, trace.clone());
     let output: Output = read_part(input)?;
+    let mut ended = require_verdict(ended, job, &output)?;
     if let Some((directory, crash)) = &output.export {
         let log = &ended.state.crashes;
         let disk = log.disk.as_ref().filter(|_| log.all.contains(crash));
@@ -78,7 +84,8 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     });
     let wants_stacks = output.has_stacks || output.report.is_some();
     let groups = if wants_stacks { ended.state.stacks.groups() } else { Vec::new() };
-    let (stacks, origin_ns) = (stacks::abridged(&groups), ended.state.origin_ns.unwrap_or(0));
+    let (mut stacks, origin_ns) = (stacks::abridged(&groups), ended.state.origin_ns.unwrap_or(0));
+    stacks.extend(ended.state.quoted.map(|host| last_output(&ended.log, host)).unwrap_or_default());
     let executables = if wants_stacks { Executables::of_run()? } else { None };
     verdict.notes.extend(executables.as_ref().and_then(Executables::note));
     let judged = Judged {
@@ -99,6 +106,64 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     Ok(judged)
 }
 
+/// Fails if a run has left the simulation or has used it wrongly, and then writes its log.
+fn require_verdict(
+    ended: Result<Ended, Escape>,
+    job: &Job,
+    output: &Output,
+) -> Result<Ended, String> {
+    let (problem, log) = match ended {
+        Err(escape) => (escape.to_string(), mettle_libc::take_log()),
+        Ok(mut ended) => match escapes(&ended.state, job).or(ended.state.misuse.take()) {
+            Some(problem) => (problem, ended.log),
+            None => return Ok(ended),
+        },
+    };
+    let Some(directory) = output.report.as_ref().map(|it| &it.0).or(output.error_report.as_ref())
+    else {
+        return Err(problem);
+    };
+    // An earlier report would pass for that of this run.
+    for stale in ["verdict.json", "index.html"] {
+        let _ = std::fs::remove_file(directory.join(stale));
+    }
+    let files = [
+        ("error.txt", format!("{problem}\n")),
+        ("plan.json", job.plan.print()),
+        ("log.txt", log_text(&log)),
+    ];
+    let written = std::fs::create_dir_all(directory).and_then(|()| {
+        files.iter().try_for_each(|(name, text)| std::fs::write(directory.join(name), text))
+    });
+    Err(match written {
+        Ok(()) => format!("{problem}\n  log      {}", directory.join("log.txt").display()),
+        Err(error) => format!("{problem}\n  cannot write {}: {error}", directory.display()),
+    })
+}
+
+/// Lists the escapes of a run's programs, unless the test allows them.
+fn escapes(state: &State, job: &Job) -> Option<String> {
+    let lines: Vec<String> =
+        state.escapes.iter().map(|(host, reason)| format!("{host}: {reason}")).collect();
+    let remedy =
+        "turn those features off; `.allow_escapes()` lets such calls fail with ENOSYS instead";
+    (!lines.is_empty() && !job.rules.waived.contains(NO_ESCAPE))
+        .then(|| format!("{}\n  remedy   {remedy}", lines.join("\n  ")))
+}
+
+/// Returns the last lines that a host has printed.
+fn last_output(log: &[LogLine], host: Host) -> Vec<String> {
+    let lines = log.iter().filter(|it| it.host == host).flat_map(|it| it.text.lines());
+    let mut last: Vec<String> = lines
+        .rev()
+        .filter(|it| !it.trim().is_empty())
+        .take(QUOTED_LINES)
+        .map(|it| format!("    {}", cut(it, QUOTED_CHARS)))
+        .collect();
+    last.extend((!last.is_empty()).then(|| format!("the last output of {host}:")));
+    last.into_iter().rev().collect()
+}
+
 fn around(lines: &[Line], at_ns: u64) -> [Vec<String>; 2] {
     let (before, after) = lines.split_at(lines.partition_point(|line| line.at_ns <= at_ns));
     let shown =
@@ -110,7 +175,7 @@ pub(crate) fn command(verb: &str, directory: &Path) -> String {
     let path = directory.display().to_string();
     let is_plain = path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it));
     let path = if is_plain { path } else { format!("'{}'", path.replace('\'', r"'\''")) };
-    format!("cargo mettle {verb} {path}")
+    format!("{} {verb} {path}", TOOL.get().unwrap_or(&"cargo mettle"))
 }
 
 pub(crate) fn export_command(directory: &Path) -> String {

@@ -4,6 +4,8 @@ use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::time::Duration;
 
+use mettle_scenarios::system::Readiness;
+
 use crate::{Command, Error, Node};
 
 /// The role of a node whose test names none.
@@ -18,6 +20,7 @@ pub struct Role {
     pub(crate) joins_after: Duration,
     pub(crate) main_type: &'static str,
     pub(crate) main: Main,
+    pub(crate) ready: Option<Arc<Readiness>>,
 }
 
 #[derive(Clone)]
@@ -61,6 +64,7 @@ impl Role {
             joins_after: Duration::ZERO,
             main_type: std::any::type_name_of_val(&main),
             main: Main::Function(Arc::new(main)),
+            ready: None,
         }
     }
 
@@ -76,6 +80,7 @@ impl Role {
             joins_after: Duration::ZERO,
             main_type: std::any::type_name_of_val(&command),
             main: Main::Command(Arc::new(command)),
+            ready: None,
         }
     }
 

@@ -18,6 +18,8 @@ pub(crate) const NO_PANIC: &str = "no_panic";
 pub(crate) const NO_ERROR: &str = "no_error";
 pub(crate) const NO_EXIT: &str = "no_exit";
 pub(crate) const NO_HANG: &str = "no_hang";
+/// It is no check, because an escape leaves no verdict. But a test can waive it like one.
+pub(crate) const NO_ESCAPE: &str = "no_escape";
 pub(crate) const CONVERGE: &str = "converge";
 pub(crate) const GRACEFUL_STOP: &str = "graceful_stop";
 pub(crate) const SETUP: &str = "setup";
@@ -58,6 +60,12 @@ pub(crate) struct Rules {
     /// The text of the list of known failures.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) known: Option<String>,
+    /// The start of each run, in seconds since the Unix epoch, if it is not the usual one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) start_date: Option<u64>,
+    /// The values that `--set` has given, if a system file describes the test.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) settings: Option<BTreeMap<String, String>>,
 }
 
 impl Rules {
@@ -88,6 +96,8 @@ impl Default for Rules {
             allows_shared_wakeups: false,
             allows_standbys: false,
             known: None,
+            start_date: None,
+            settings: None,
         }
     }
 }

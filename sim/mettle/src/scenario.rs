@@ -13,6 +13,7 @@ use mettle_scenarios::file::read_text;
 use mettle_scenarios::number::Number;
 use mettle_scenarios::scenario::written_keys;
 use mettle_scenarios::swarm::Feature;
+use mettle_scenarios::system::KEYS;
 use mettle_scenarios::{Loader, Scenario, nearest};
 
 use crate::Role;
@@ -53,8 +54,8 @@ pub(crate) fn names_of(kind: hook::Kind) -> Vec<&'static str> {
 }
 
 /// Returns the probes of the world and of the program.
-pub(crate) fn probes() -> Vec<&'static str> {
-    [&PROBES[..], &names_of(hook::Kind::Probe)].concat()
+pub(crate) fn probes(system: &System) -> Vec<&'static str> {
+    [&PROBES[..], &names_of(hook::Kind::Probe), &system.probes].concat()
 }
 
 /// The families of faults that need nothing from the system, and their kinds that do.
@@ -75,6 +76,8 @@ pub(crate) enum Source {
     Faults(String),
     /// A path, or the text of a scenario file.
     Scenario(String),
+    /// The path of a system file, and its list of faults if it has one.
+    SystemFile(String, Option<String>),
 }
 
 impl Default for Source {
@@ -199,7 +202,7 @@ pub(crate) fn load(
     system: &System,
 ) -> Result<Scenario, String> {
     require_limits(system)?;
-    let (members, clients, probes) = (system.nodes(), system.clients.unwrap_or(0), probes());
+    let (members, clients, probes) = (system.nodes(), system.clients.unwrap_or(0), probes(system));
     let options = options
         .iter()
         .map(|(key, value)| format!("{key} = {value}"))
@@ -212,6 +215,11 @@ pub(crate) fn load(
         Source::Faults(list) => parse(&swarm_text(list, members)?),
         Source::Scenario(text) if text.contains('\n') => parse(text),
         Source::Scenario(path) => loader.load(Path::new(path)),
+        Source::SystemFile(path, list) => {
+            let defaults = swarm_text(list.as_deref().unwrap_or(DEFAULT_FAULTS), members);
+            let defaults = defaults.map_err(|error| format!("{path}: in `faults`: {error}"))?;
+            loader.for_system_file(&defaults).load(Path::new(path))
+        }
     };
     let mut scenario = loaded.map_err(|error| error.to_string())?;
     if scenario.members.most() != u64::from(members) {
@@ -260,7 +268,7 @@ pub(crate) fn ignored_keys(source: &Source) -> Result<Vec<String>, String> {
         Source::Scenario(text) if text.contains('\n') => {
             written_keys("the scenario of this test", text)
         }
-        Source::Scenario(path) => written_keys(
+        Source::Scenario(path) | Source::SystemFile(path, _) => written_keys(
             path,
             &read_text(Path::new(path)).map_err(|error| format!("{path}: {error}"))?,
         ),
@@ -270,6 +278,7 @@ pub(crate) fn ignored_keys(source: &Source) -> Result<Vec<String>, String> {
 
 fn applies(key: &str) -> bool {
     match key.split_once('.').unwrap_or(("", key)) {
+        (table, key) if KEYS.contains(&table) || table.is_empty() && KEYS.contains(&key) => true,
         ("", key) => ["title", "why", "extends", "unrestricted"].contains(&key),
         ("cluster", key) => ["members", "converge_within"].contains(&key),
         ("traffic", key) => ["duration", "pace", "keys", "deadline"].contains(&key),
@@ -285,14 +294,12 @@ fn applies(key: &str) -> bool {
 pub(crate) mod tests {
     use super::*;
     use crate::models::map::Map;
-    use crate::rules::Rules;
     use crate::system::{Shape, workload};
 
     pub(crate) fn system(nodes: u32) -> System {
         let shape =
             Shape::Cluster { roles: vec![Role::blocking("node", nodes, |_| Ok(()))], client: None };
-        let (scripts, conditions, rules) = (Vec::new(), Vec::new(), Rules::default());
-        System { shape, workload: workload::<Map>(), clients: Some(1), scripts, conditions, rules }
+        System::new(shape, workload::<Map>(), Some(1))
     }
 
     fn error(source: Source, members: u32) -> String {

@@ -4,9 +4,10 @@ use std::any::{Any, type_name};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::mem::ManuallyDrop;
-use std::panic::{AssertUnwindSafe, Location, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
+use mettle_scenarios::system::Program;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -29,15 +30,25 @@ pub(crate) enum Phase {
 pub(crate) struct Script {
     pub(crate) phase: Phase,
     pub(crate) name: String,
-    pub(crate) site: &'static Location<'static>,
-    pub(crate) main: Arc<dyn Fn(Context) -> Result<(), Error> + Send + Sync>,
+    /// Its file and line.
+    pub(crate) site: String,
+    pub(crate) main: Main,
+}
+
+#[derive(Clone)]
+pub(crate) enum Main {
+    Function(Arc<dyn Fn(Context) -> Result<(), Error> + Send + Sync>),
+    Program(Arc<Program>),
 }
 
 impl Script {
     pub(crate) fn run(&self, context: Context) {
         let Context { script, harness, engine, .. } = context.clone();
         harness.begin_script(script);
-        let main = || (self.main)(context).map_err(|error| error.to_string());
+        let Main::Function(main) = &self.main else {
+            unreachable!("a program has a host of its own")
+        };
+        let main = || main(context).map_err(|error| error.to_string());
         let result = if engine.is_some() {
             // With `allow_panics`, a failed assertion would otherwise count as a crash of the engine.
             catch_unwind(AssertUnwindSafe(main)).unwrap_or_else(|payload| {

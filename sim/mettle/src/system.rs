@@ -1,9 +1,11 @@
 //! The system under test with its types erased, so that the rest of the crate is compiled only once.
 
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_reports::verdict::Finding;
+use mettle_scenarios::system::Clients;
 use mettle_world::member::Member;
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
@@ -16,7 +18,12 @@ use crate::rules::Rules;
 use crate::script::{Phase, Script};
 use crate::{Answer, Client, Draw, Model, Node, Role, check, role};
 
-pub(crate) type NewClient = fn(Vec<Node>) -> Box<dyn Caller>;
+/// What performs a cluster's operations.
+#[derive(Clone)]
+pub(crate) enum NewClient {
+    Function(fn(Vec<Node>) -> Box<dyn Caller>),
+    Program(Arc<Clients>),
+}
 
 /// The error of a client's call that reached its deadline.
 pub(crate) const TIMED_OUT: &str = "timed out";
@@ -29,10 +36,21 @@ pub(crate) struct System {
     pub(crate) clients: Option<u16>,
     pub(crate) scripts: Vec<Script>,
     pub(crate) conditions: Vec<Condition>,
+    /// The assertions of its programs that faults can wait for.
+    pub(crate) probes: Vec<&'static str>,
     pub(crate) rules: Rules,
 }
 
 impl System {
+    pub(crate) fn new(
+        shape: Shape,
+        workload: &'static dyn Workload,
+        clients: Option<u16>,
+    ) -> System {
+        let (scripts, conditions, probes, rules) = Default::default();
+        System { shape, workload, clients, scripts, conditions, probes, rules }
+    }
+
     pub(crate) fn has_model(&self) -> bool {
         self.clients.is_some()
     }
@@ -204,16 +222,42 @@ pub(crate) trait Caller {
     fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply>;
 }
 
+/// The nodes that a client connects to. Each connection begins with another one.
+pub(crate) struct Rotation(pub(crate) Vec<Node>);
+
+impl Rotation {
+    /// Returns the nodes of the next connection.
+    pub(crate) fn advance(&mut self) -> Vec<Node> {
+        self.0.rotate_left(1);
+        while !self.0[0].has_joined() {
+            self.0.rotate_left(1);
+        }
+        self.0.iter().filter(|node| node.has_joined()).cloned().collect()
+    }
+
+    /// Makes the next connection begin with `next`.
+    pub(crate) fn prefer(&mut self, next: Option<Member>) {
+        if let Some(place) = self.0.iter().position(|node| Some(node.member) == next) {
+            self.0.rotate_left(place);
+            self.0.rotate_right(1);
+        }
+    }
+
+    pub(crate) fn first(&self) -> Member {
+        self.0[0].member
+    }
+}
+
 struct Remote<C> {
     runtime: Runtime,
-    nodes: Vec<Node>,
+    nodes: Rotation,
     client: Option<C>,
 }
 
 pub(crate) fn remote<C: Client>(nodes: Vec<Node>) -> Box<dyn Caller> {
     let runtime =
         Builder::new_current_thread().enable_all().build().expect("a simulated runtime starts");
-    Box::new(Remote::<C> { runtime, nodes, client: None })
+    Box::new(Remote::<C> { runtime, nodes: Rotation(nodes), client: None })
 }
 
 impl<C: Client> Caller for Remote<C> {
@@ -224,12 +268,7 @@ impl<C: Client> Caller for Remote<C> {
 
     fn connect(&mut self, deadline: Duration) -> Result<(), String> {
         if self.client.is_none() {
-            self.nodes.rotate_left(1);
-            while !self.nodes[0].has_joined() {
-                self.nodes.rotate_left(1);
-            }
-            let nodes: Vec<Node> =
-                self.nodes.iter().filter(|node| node.has_joined()).cloned().collect();
+            let nodes = self.nodes.advance();
             let connected = self
                 .runtime
                 .block_on(async { tokio::time::timeout(deadline, C::connect(&nodes)).await });
@@ -243,15 +282,11 @@ impl<C: Client> Caller for Remote<C> {
         if let Some(client) = self.client.take() {
             self.runtime.block_on(async { drop(client) });
         }
-        if let Some(place) = self.nodes.iter().position(|node| Some(node.member) == next) {
-            self.nodes.rotate_left(place);
-            // `connect` advances by one.
-            self.nodes.rotate_right(1);
-        }
+        self.nodes.prefer(next);
     }
 
     fn first(&self) -> Member {
-        self.nodes[0].member
+        self.nodes.first()
     }
 
     fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply> {

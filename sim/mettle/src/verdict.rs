@@ -18,6 +18,7 @@ use crate::lead_up::lead_up;
 use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS};
 use crate::run::{Ended, State};
 use crate::system::System;
+use crate::system_file::with_keys;
 
 /// The names of a run's totals in its verdict.
 pub(crate) const THREAD_SWITCHES: &str = "thread switches";
@@ -29,6 +30,8 @@ pub(crate) const CAUGHT_PANICS: &str = "caught panics";
 pub(crate) const BUGGIFIED: &str = "buggified";
 /// Precedes a key that a node has published.
 pub(crate) const PUBLISHED: &str = "published ";
+/// Precedes the name of a program's assertion, for the number of times that it held.
+pub(crate) const ASSERTION: &str = "assertion ";
 /// Precedes the name of a check, for the number of its violations that were allowed.
 pub(crate) const WAIVED: &str = "waived ";
 /// The label of the note that nodes wake each other through memory.
@@ -54,6 +57,11 @@ pub(crate) fn verdict(
         findings.extend(vacuity(system, state, operations.ok));
     }
     findings.sort_by_key(|finding| (finding.verdict, finding.at_ns));
+    let mut notes = notes(system, state);
+    for finding in findings.iter_mut().chain(&mut notes).filter(|_| system.rules.settings.is_some())
+    {
+        finding.reason = with_keys(&finding.reason);
+    }
     let first = findings.first();
     let examined = [
         (LINEARIZABILITY, operations.ok),
@@ -99,7 +107,7 @@ pub(crate) fn verdict(
             other => format!("a test program on a {other} file system"),
         }),
         build: None,
-        notes: notes(system, state),
+        notes,
         directed_tests: Vec::new(),
         exempt_permille: None,
         findings,
@@ -138,6 +146,9 @@ fn counters(Ended { state, totals, .. }: &Ended) -> BTreeMap<String, u64> {
     counters.extend(state.excuses.counters());
     counters.extend(sites.counts.iter().map(|(site, count)| (site.to_string(), *count)));
     counters.extend(state.published.roles.keys().map(|key| (format!("{PUBLISHED}{key}"), 1)));
+    counters.extend(
+        state.assertions.iter().map(|(name, count)| (format!("{ASSERTION}{name:?}"), *count)),
+    );
     counters.extend(state.hung.iter().map(|host| (format!("hung {host}"), 1)));
     counters
 }
@@ -157,6 +168,9 @@ fn notes(system: &System, state: &State) -> Vec<Finding> {
         _ => None,
     };
     let others = state.not_checked.iter().copied().chain(traffic).map(str::to_owned);
+    let others = others.chain(
+        state.escapes.iter().map(|(_, reason)| format!("a call that failed with ENOSYS: {reason}")),
+    );
     let keys = system
         .conditions
         .iter()

@@ -52,15 +52,22 @@ impl Run {
         let no_panic = |reason: &str| violation(NO_PANIC, at_ns, None, format!("{host} {reason}"));
         let mut panic = backtrace.is_some().then(|| no_panic(&reason));
         let Some(member) = host.member() else {
+            if let Some(ending) = state.helpers.get_mut(&host) {
+                *ending = Some(reason);
+                return;
+            }
             // A client that has finished its lane gives no reason. Nothing restarts any other.
             if !reason.is_empty() && state.findings.is_empty() {
                 let finding = self.client_failure(state, host, &reason, panic);
                 state.findings.push(finding);
                 state.stacks.panic = backtrace;
+                state.quoted = state.mailboxes.contains_key(&host).then_some(host);
             }
             return;
         };
         let node = state.node(member);
+        node.has_finished = self.system.rules.waived.contains(NO_EXIT)
+            && self.world.exit_status(host) == Some(ExitStatus::Code(0));
         let message = self.fatal_message(&mut node.process, member, &reason);
         if message.ending == Ending::Panic {
             reason = format!("panicked: {}", quote(&message.text));
@@ -173,6 +180,7 @@ impl Run {
     pub(super) fn observe_output(&self, host: Host, text: &str) {
         let Some(member) = host.member() else { return };
         let (now_ns, mut state) = (self.world.now_ns(), self.state());
+        self.note_ready_line(&mut state, member, text);
         let process = &mut state.node(member).process;
         let had_panicked = process.output.panic().is_some();
         process.output.write(now_ns, text);
@@ -246,7 +254,13 @@ impl Run {
             format!("{member} exited: {}; {why}; `.allow_exits()` allows this", quote(&reason));
         let finding = violation(NO_EXIT, at_ns, None, reason);
         state.timeline.stops[stop].explained = false;
-        if self.system.is_engine() {
+        // A program that cannot start would only repeat that, and each start is costly.
+        let cannot_start = self.is_command(member) && state.timeline.faults.is_empty();
+        if cannot_start {
+            if self.report(state, finding) {
+                state.quoted = Some(Host::Member(member));
+            }
+        } else if self.system.is_engine() {
             state.findings.push(finding);
         } else {
             state.node(member).unexplained_exit.get_or_insert(finding);

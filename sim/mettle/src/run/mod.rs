@@ -6,14 +6,17 @@
 //! | `nodes` | starts, stops and restarts the nodes' processes |
 //! | `engine` | directs the process of an engine |
 //! | `isolated` | starts an isolated node, and answers its requests |
+//! | `programs`, `client_program`, `assertions` | run helpers and clients that are programs, and read what programs report |
 //! | `setup`, `scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
 //! | `lanes`, `read_back`, `traffic` | hold and issue the operations: planned, after each restart, and final |
 //! | `triggers`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
 //! | `crash_log` | records the crashes, for the report and for `export` |
 //! | `impairments` | records what the faults have done to each node |
 //! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
-//! | `progress`, `serving` | check the system after the faults are healed |
+//! | `progress`, `serving`, `readiness` | check the system after the faults are healed |
 
+mod assertions;
+mod client_program;
 mod crash_log;
 mod crashes;
 mod engine;
@@ -25,9 +28,11 @@ mod impairments;
 mod isolated;
 mod lanes;
 mod nodes;
+mod programs;
 mod progress;
 mod published;
 mod read_back;
+mod readiness;
 mod scripts;
 mod serving;
 mod setup;
@@ -51,6 +56,7 @@ use crate::job::Job;
 use crate::rules::NO_PANIC;
 use crate::script::Phase;
 use crate::system::System;
+pub(crate) use programs::stuck;
 use setup::Timetable;
 pub(crate) use state::State;
 
@@ -89,11 +95,20 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
     };
     let mut state = State::new(plan, system);
     state.crashes.wanted = job.exported_crash;
+    if !job.delays.is_empty() {
+        state.not_checked.insert(
+            "what a thread does while it spins and counts, because it had to sleep instead",
+        );
+    }
     let state = Arc::new(Mutex::new(state));
     let (plan, system, shared) =
         (Arc::new(Timetable::new(plan.clone())), Arc::new(system.clone()), Arc::clone(&state));
     let budget = FaultBudget::new(plan.members, plan.unrestricted);
-    let main = move |world| Run { world, plan, system, site, budget, state: shared }.main();
+    let delays = job.delays.clone();
+    let main = move |world: World| {
+        world.delay(delays);
+        Run { world, plan, system, site, budget, state: shared }.main()
+    };
     let (totals, log) = World::run(config, STALL_TIMEOUT, main)?;
     let state = std::mem::take(&mut *state.lock().unwrap_or_else(PoisonError::into_inner));
     Ok(Ended { state, totals, log })
@@ -107,6 +122,11 @@ impl Run {
         self.world.observe(move |host, happened| run.observe(host, happened));
         let run = self.clone();
         self.world.observe_output(move |host, text| run.observe_output(host, text));
+        let run = self.clone();
+        self.world.observe_notices(move |host, notice| run.observe_notice(host, notice));
+        if let Some(seconds) = self.system.rules.start_date {
+            self.world.set_start_date(seconds);
+        }
         mettle_probes::hook::install(Box::new(self.clone()));
         if self.system.rules.waived.contains(NO_PANIC) {
             self.world.unwind_panics();
@@ -114,7 +134,8 @@ impl Run {
         if self.system.rules.allows_shared_wakeups {
             self.world.allow_shared_wakeups();
         }
-        if self.system.scripts_of(Phase::Setup).next().is_none() {
+        let has_readiness = self.system.roles().iter().any(|role| role.ready.is_some());
+        if self.system.scripts_of(Phase::Setup).next().is_none() && !has_readiness {
             // The faults come first, so that those that wait from time zero see the first start.
             self.start_traffic(0);
             self.start_nodes();
@@ -140,6 +161,7 @@ impl Run {
         self.world.spawn(self.clone().check_exits());
         self.world.spawn(self.clone().check_panics());
         self.world.spawn(self.clone().check_hangs());
+        self.world.spawn(self.clone().check_escapes());
         self.start_checker();
     }
 

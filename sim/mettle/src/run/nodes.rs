@@ -14,6 +14,7 @@ use mettle_world::stream::FaultId;
 use super::exits::Process;
 use super::hangs::Pending;
 use super::impairments::DiskFaults;
+use super::readiness::Progress;
 use super::stops::Stopping;
 use super::{Run, State};
 use crate::role::Main;
@@ -29,7 +30,10 @@ pub(super) struct NodeState {
     pub(super) started_ns: Option<u64>,
     /// When its latest process started (ns), even if that has ended.
     pub(super) last_start_ns: u64,
-    starts: u64,
+    pub(super) starts: u64,
+    pub(super) readiness: Progress,
+    /// Whether the test allows exits, and its latest one had the code 0.
+    pub(super) has_finished: bool,
     /// How long after the start of the traffic it joins (ns), unless it is an initial node.
     joins_after_ns: Option<u64>,
     pub(super) stop: Stopping,
@@ -125,6 +129,7 @@ impl Run {
         (node.started_ns, node.last_start_ns) = (Some(now_ns), now_ns);
         (node.has_failed_open, node.has_failed_call) = (false, false);
         (node.stop, node.is_buggified) = (Stopping::default(), false);
+        node.readiness = Progress::default();
         node.starts += 1;
         if node.starts == 1 {
             if node.joins_after_ns.is_some() {

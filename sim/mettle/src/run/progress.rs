@@ -60,7 +60,9 @@ impl Run {
             self.check_progress(state, obstacle, deadline_ns);
         }
         let has_agreed = state.nodes.values().filter(|node| node.applied > 0).count() > 1;
-        if has_converged && (has_agreed || self.system.conditions.iter().any(|it| !it.is_invariant))
+        let has_tests = self.system.roles().iter().any(|role| role.ready.is_some());
+        if has_converged
+            && (has_agreed || has_tests || self.system.conditions.iter().any(|it| !it.is_invariant))
         {
             state.count_check(EVENTUALLY);
         }
@@ -125,12 +127,15 @@ impl Run {
         loop {
             self.await_conditions().await;
             let now_ns = self.world.now_ns();
-            let obstacle =
-                self.unsettled(&self.state(), now_ns, |member| self.is_exempt(member))?;
+            let unsettled = self.unsettled(&self.state(), now_ns, |member| self.is_exempt(member));
+            let obstacle = match unsettled {
+                Some(obstacle) => obstacle,
+                None => self.first_unready(|member| self.is_exempt(member)).await?.1,
+            };
             if now_ns >= deadline_ns || !self.state().findings.is_empty() {
                 return Some(obstacle);
             }
-            self.until((now_ns + POLL_NS).min(deadline_ns), |_| false).await;
+            self.until((self.world.now_ns() + POLL_NS).min(deadline_ns), |_| false).await;
         }
     }
 
@@ -183,7 +188,7 @@ impl Run {
 }
 
 fn is_stable(node: &NodeState, now_ns: u64) -> bool {
-    node.started_ns.is_some_and(|started_ns| started_ns + STABLE_NS <= now_ns)
+    node.has_finished || node.started_ns.is_some_and(|started_ns| started_ns + STABLE_NS <= now_ns)
 }
 
 fn lagging<'a>(nodes: impl Iterator<Item = (&'a Member, &'a NodeState)> + Clone) -> Option<String> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use mettle_checker::display::duration;
 use mettle_reports::verdict::Finding;
+use mettle_scenarios::system::Program;
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
 use mettle_world::trace::Kind;
@@ -12,10 +13,11 @@ use mettle_world::trace::Kind;
 use super::Run;
 use crate::Context;
 use crate::history::quote;
-use crate::rules::{NO_HANG, violation};
-use crate::script::{Harness, Phase};
+use crate::rules::{NO_HANG, SCRIPT, violation};
+use crate::script::{Harness, Main, Phase};
+use crate::system_file::command;
 
-/// The time that the nodes get to listen, before a script calls them.
+/// The time that the nodes get to listen, before a script calls them. A program also pauses this long between its runs.
 const LISTEN: Duration = Duration::from_millis(100);
 /// Maximum size of what the scripts remember, in MiB.
 const REMEMBERED_MIB: usize = 64;
@@ -32,7 +34,9 @@ impl Run {
     pub(super) fn start_script(&self, script: usize) {
         self.state().scripts.insert(script);
         // An engine's process starts its scripts itself.
-        if !self.system.is_engine() {
+        if let Main::Program(program) = &self.system.scripts[script].main {
+            self.world.spawn(self.clone().run_program(script, program.clone()));
+        } else if !self.system.is_engine() {
             let run = self.clone();
             self.world.start(host(script), move || {
                 std::thread::sleep(LISTEN.saturating_sub(Duration::from_nanos(run.world.now_ns())));
@@ -40,6 +44,29 @@ impl Run {
                 run.system.scripts[script].run(Context { first, script, engine: None, harness });
                 String::new()
             });
+        }
+    }
+
+    /// Runs a script that is a program. One of the traffic runs again until the faults are healed.
+    async fn run_program(self, script: usize, program: Arc<Program>) {
+        let (host, pause_ns) = (host(script), LISTEN.as_nanos() as u64);
+        self.until(pause_ns, |_| false).await;
+        self.begin_script(script);
+        while self.state().findings.is_empty() {
+            let Some(result) = self.run_helper(host, command(&program, host), u64::MAX).await
+            else {
+                return;
+            };
+            if result.is_err() {
+                self.state().quoted = Some(host);
+            } else if self.system.scripts[script].phase == Phase::Traffic {
+                self.until(self.world.now_ns() + pause_ns, |_| false).await;
+                if !self.time_is_up() {
+                    self.state().count_check(SCRIPT);
+                    continue;
+                }
+            }
+            return self.end_script(script, result.err());
         }
     }
 

@@ -13,7 +13,7 @@ use super::lanes::Traffic;
 use crate::schedule::delay;
 use crate::script::Phase;
 
-/// The time that the nodes get to start, before the setup calls them (ns).
+/// The time that a node without a readiness test gets to start, before the setup calls them (ns).
 const START_NS: u64 = SECOND;
 
 /// The plan of a run. Its times move to the end of the setup, once that is known.
@@ -39,7 +39,10 @@ impl Deref for Timetable {
 impl Run {
     /// Returns the time at which the traffic begins (ns), unless the setup fails.
     pub(super) async fn set_up(&self) -> Option<u64> {
-        self.until(START_NS, |_| false).await;
+        if self.system.roles().iter().any(|role| role.ready.is_none() && !role.joins_later()) {
+            self.until(START_NS, |_| false).await;
+        }
+        self.await_readiness().await;
         self.run_in_order(Phase::Setup).await;
         if !self.state().findings.is_empty() {
             return None;

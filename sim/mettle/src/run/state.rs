@@ -14,6 +14,7 @@ use mettle_world::host::Host;
 use mettle_world::member::Member;
 
 use super::Run;
+use super::client_program::Mailbox;
 use super::crash_log::CrashLog;
 use super::errors::Service;
 use super::hangs::Pending;
@@ -53,6 +54,15 @@ pub(crate) struct State {
     /// The roles in which a node has called `set_applied`.
     pub(super) applying: BTreeSet<&'static str>,
     pub(crate) sites: Sites,
+    /// How often each assertion of a program that should be reached has held.
+    pub(crate) assertions: BTreeMap<String, u64>,
+    /// Why each call of a program is not simulated, with the first host that has made it.
+    pub(crate) escapes: Vec<(Host, String)>,
+    /// The hosts that run a script or a readiness test, each with how that has ended.
+    pub(super) helpers: BTreeMap<Host, Option<String>>,
+    pub(super) mailboxes: BTreeMap<Host, Mailbox>,
+    /// The host whose last output explains the first finding.
+    pub(crate) quoted: Option<Host>,
     /// How many cases each optional check has examined.
     pub(crate) checks: BTreeMap<&'static str, u64>,
     pub(crate) caught_panics: u64,
@@ -161,12 +171,15 @@ impl Run {
 
     /// Ends the test without a verdict, because it uses the API wrongly.
     pub(super) fn record_misuse(&self, problem: String) {
-        let mut state = self.state();
-        if self.report(&mut state, violation("misuse", self.world.now_ns(), None, String::new())) {
+        self.abandon(&mut self.state(), problem);
+        mettle_libc::scheduling_point();
+    }
+
+    /// Like [`Run::record_misuse`], from inside the kernel.
+    pub(super) fn abandon(&self, state: &mut State, problem: String) {
+        if self.report(state, violation("misuse", self.world.now_ns(), None, String::new())) {
             state.misuse = Some(problem);
         }
-        drop(state);
-        mettle_libc::scheduling_point();
     }
 }
 

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use mettle_scenarios::time::SECOND;
+use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
 use mettle_world::trace::Kind;
 
+use super::client_program::ClientProgram;
 use super::errors::{Attempt, Failed};
 use super::lanes::{FINAL, Purpose, Step, client_host};
 use super::{Run, State};
@@ -13,7 +15,7 @@ use crate::Answer;
 use crate::history::Reply;
 use crate::process::{Next, RETRY};
 use crate::rules::{NO_ERROR, NO_HANG};
-use crate::system::{Caller, Shape, TIMED_OUT};
+use crate::system::{Caller, NewClient, Shape, TIMED_OUT};
 
 /// The interval at which a write checks whether its data has been read back.
 const HOLD: Duration = Duration::from_millis(40);
@@ -23,13 +25,25 @@ const LISTEN_NS: u64 = SECOND / 2;
 impl Run {
     /// Starts a process for each client of a cluster.
     pub(super) fn start_clients(&self) {
-        let Shape::Cluster { client: Some(client), .. } = self.system.shape else { return };
+        let Shape::Cluster { client: Some(client), .. } = &self.system.shape else { return };
         let lanes = self.state().traffic.lanes();
         for lane in lanes {
             let (run, mut nodes) = (self.clone(), self.node(Member::first()).cluster());
-            nodes.rotate_left(usize::from(lane) % self.plan.members as usize);
-            self.world.start(client_host(lane), move || {
-                let mut caller = client(nodes);
+            let (client, mut host) = (client.clone(), client_host(lane));
+            if let NewClient::Program(clients) = &client {
+                nodes.retain(|node| clients.role.as_ref().is_none_or(|role| role == node.role()));
+                // The program has the lane's own host.
+                host = Host::Client(ClientNumber::watcher(lane));
+            }
+            let first = usize::from(lane) % nodes.len();
+            nodes.rotate_left(first);
+            self.world.start(host, move || {
+                let mut caller = match client {
+                    NewClient::Function(new) => new(nodes),
+                    NewClient::Program(clients) => {
+                        Box::new(ClientProgram::new(run.clone(), lane, clients, nodes))
+                    }
+                };
                 while run.drive(lane, &mut *caller).is_some() {}
                 // Dropping a runtime can wait for ever, and the process ends anyway.
                 std::mem::forget(caller);

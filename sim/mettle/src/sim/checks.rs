@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::Sim;
 use crate::condition::Condition;
-use crate::script::{Phase, Script, on_tokio};
+use crate::script::{Main, Phase, Script, on_tokio};
 use crate::{Context, Error};
 
 /// A test's own code. In a cluster, each setup, script and final check has a host of its own. For an engine, it is a
@@ -85,8 +85,13 @@ impl Sim {
         name: &str,
         main: impl Fn(Context) -> Result<(), Error> + Send + Sync + 'static,
     ) -> Sim {
-        let (name, site) = (name.to_owned(), Location::caller());
-        self.0.system.scripts.push(Script { phase, name, site, main: Arc::new(main) });
+        let (name, site) = (name.to_owned(), Location::caller().to_string());
+        self.0.system.scripts.push(Script {
+            phase,
+            name,
+            site,
+            main: Main::Function(Arc::new(main)),
+        });
         self
     }
 

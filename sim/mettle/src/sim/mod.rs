@@ -7,15 +7,15 @@ use std::ops::Range;
 use std::panic::Location;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use mettle_scenarios::time::written;
 
 use crate::engine::Opened;
-use crate::rules::{NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, Rules};
-use crate::scenario::{Options, Source};
-use crate::system::{self, NoModel, Shape, System};
-use crate::tools::{self, Search, Test};
+use crate::rules::{NO_ERROR, NO_ESCAPE, NO_EXIT, NO_HANG, NO_PANIC};
+use crate::scenario::Source;
+use crate::system::{self, NewClient, NoModel, Shape, System};
+use crate::tools::{self, Test};
 use crate::{Client, Command, Engine, Error, FileSystem, Node, Problem, Role, Summary, role};
 
 /// A cluster that has no clients yet. Continue with [`Cluster::clients`] or [`Cluster::without_model`].
@@ -28,7 +28,10 @@ pub struct Cluster {
 impl Cluster {
     /// Adds this many clients, from 1 to 99.
     pub fn clients<C: Client>(self, clients: u16) -> Sim {
-        let shape = Shape::Cluster { roles: self.roles, client: Some(system::remote::<C>) };
+        let shape = Shape::Cluster {
+            roles: self.roles,
+            client: Some(NewClient::Function(system::remote::<C>)),
+        };
         Sim::new(shape, system::workload::<C::Model>(), Some(clients), self.site)
             .with_type(type_name::<C>())
     }
@@ -113,20 +116,7 @@ impl Sim {
         clients: Option<u16>,
         site: &'static Location<'static>,
     ) -> Sim {
-        let (scripts, conditions) = (Vec::new(), Vec::new());
-        let system =
-            System { shape, workload, clients, scripts, conditions, rules: Rules::default() };
-        Sim(Test {
-            types: system.roles().iter().map(|role| role.main_type).collect(),
-            system,
-            site,
-            source: Source::default(),
-            saved_plan: None,
-            known: None,
-            file_system: None,
-            options: Options::new(),
-            search: Search::default(),
-        })
+        Sim(Test::new(System::new(shape, workload, clients), site))
     }
 
     fn with_type(mut self, name: &'static str) -> Sim {
@@ -261,6 +251,22 @@ impl Sim {
         self
     }
 
+    /// Sets the date at which each run starts, to the second. The default is 2026-01-01.
+    ///
+    /// # Panics
+    /// If the date is not from 1971 to 2199.
+    #[track_caller]
+    pub fn start_date(mut self, date: SystemTime) -> Sim {
+        const YEAR_S: u64 = 365 * 86_400;
+        let seconds = date.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs();
+        assert!(
+            (YEAR_S..230 * YEAR_S).contains(&seconds),
+            "`start_date` must be from 1971 to 2199"
+        );
+        self.0.system.rules.start_date = Some(seconds);
+        self
+    }
+
     /// Allows simulated code to read this real file, or the files in this directory. It must use the absolute path.
     pub fn allow_reading(mut self, path: impl Into<PathBuf>) -> Sim {
         let path = path.into();
@@ -279,7 +285,8 @@ impl Sim {
         self.waive(NO_ERROR)
     }
 
-    /// Counts the exits of a node that no fault explains, instead of failing `no_exit`.
+    /// Counts the exits of a node that no fault explains, instead of failing `no_exit`. A node that exits with
+    /// code 0 then need not stay up.
     pub fn allow_exits(self) -> Sim {
         self.waive(NO_EXIT)
     }
@@ -287,6 +294,11 @@ impl Sim {
     /// Counts the overdue calls that no fault explains, instead of failing `no_hang`.
     pub fn allow_hangs(self) -> Sim {
         self.waive(NO_HANG)
+    }
+
+    /// Lets a command's calls that are not simulated fail with ENOSYS, instead of ending the test. The summary lists them.
+    pub fn allow_escapes(self) -> Sim {
+        self.waive(NO_ESCAPE)
     }
 
     /// Lets `converge` pass although some nodes neither listen nor reply to clients, as a passive standby does.

@@ -1,5 +1,6 @@
-//! The command line of `cargo mettle`. It does without clap's macros, which every user would have to compile.
+//! The command lines of `cargo mettle` and `mettle`. They do without clap's macros, which every user would have to compile.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -16,14 +17,22 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
-    pub(super) fn parse(arguments: Vec<OsString>) -> clap::error::Result<Arguments> {
-        let mut all = grammar().try_get_matches_from(arguments)?;
+    pub(super) fn parse(
+        grammar: Command,
+        arguments: Vec<OsString>,
+    ) -> clap::error::Result<Arguments> {
+        let mut all = grammar.try_get_matches_from(arguments)?;
         let (verb, values) = all.remove_subcommand().expect("a command is required");
         Ok(Arguments { verb, values })
     }
 
     pub(super) fn get<T: Clone + Send + Sync + 'static>(&self, name: &str) -> Option<T> {
         self.values.get_one(name).cloned()
+    }
+
+    /// Returns the values that `--set` gives to variables.
+    pub(super) fn settings(&self) -> BTreeMap<String, String> {
+        self.values.get_many("set").into_iter().flatten().cloned().collect()
     }
 
     pub(super) fn has(&self, flag: &str) -> bool {
@@ -94,6 +103,59 @@ pub(super) fn grammar() -> Command {
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommands(commands)
+}
+
+/// Returns the grammar of `mettle`. Its `run` and `sweep` take a system file in place of a report.
+pub(super) fn standalone_grammar() -> Command {
+    let of_system = [
+        option("set", "NAME=VALUE", "Give a variable of the file another value; can be repeated")
+            .value_parser(setting)
+            .action(ArgAction::Append),
+        option("plan", "FILE", "Take the faults and operations from a saved plan")
+            .value_parser(value_parser!(PathBuf)),
+        option("report-dir", "DIR", "Write the reports here [default: target/simulations/NAME]")
+            .value_parser(value_parser!(PathBuf)),
+    ];
+    let file = |arg: Arg| arg.value_name("FILE").help("The system file, such as redis.toml");
+    let run =
+        Command::new("run").about("Run a system file with one seed, and write a report").args([
+            file(path("REPORT", "").required(true)),
+            option("seed", "N", "The seed [default: 0, or that of the plan]")
+                .value_parser(value_parser!(u64)),
+            option("known", "FILE", "Count the failures that this file lists, instead of failing")
+                .value_parser(value_parser!(PathBuf)),
+        ]);
+    let shrinking = option("shrink-seconds", "S", "Shrink a failure for at most this many seconds");
+    let sweep = sweep()
+        .about("Run a system file with many seeds, and shrink the first failure")
+        .mut_arg("REPORT", file)
+        .mut_arg("seeds", |arg| arg.required(false).default_value("0..10"))
+        .arg(shrinking.value_parser(value_parser!(u64)).default_value("60"));
+    let of_reports = grammar()
+        .get_subcommands()
+        .filter(|it| it.get_name() != "sweep")
+        .cloned()
+        .collect::<Vec<_>>();
+    Command::new("mettle")
+        .bin_name("mettle")
+        .version(env!("CARGO_PKG_VERSION"))
+        .no_binary_name(true)
+        .about(
+            "Tests Linux programs in a deterministic simulation of their network, disks and clocks",
+        )
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .subcommands([run, sweep].map(|it| it.args(&of_system).display_order(0)))
+        .subcommands(of_reports)
+        .mut_subcommand("save", |it| it.about("Save a report's plan to a small file, for `--plan`"))
+        .mut_subcommand("known", |it| {
+            it.about("Print a draft of the entry that makes the failure a known one, for `--known`")
+        })
+}
+
+fn setting(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text.split_once('=').ok_or("write NAME=VALUE")?;
+    Ok((name.to_owned(), value.to_owned()))
 }
 
 fn export() -> Command {

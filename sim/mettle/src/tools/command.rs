@@ -10,25 +10,32 @@ use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::file::read_text;
 
-use super::arguments::Arguments;
+use super::arguments::{Arguments, grammar};
 use super::export::Export;
 use super::failure::{EXIT_ERROR, describe, wanted};
 use super::runner::Runner;
-use super::{Problem, Test, printable_lines, say};
+use super::{Problem, printable_lines, say};
 use crate::job::Judged;
 use crate::rules::Rules;
 use crate::{FileSystem, known, planner, saved};
 
 fn parse(arguments: Vec<OsString>) -> Result<Arguments, u8> {
-    Arguments::parse(arguments).map_err(|error| {
-        let is_help = error.print().is_ok() && !error.use_stderr();
-        if is_help { 0 } else { EXIT_ERROR }
-    })
+    Arguments::parse(grammar(), arguments).map_err(|error| explain(&error))
+}
+
+/// Prints a mistake on the command line, or the help. Returns the exit code.
+pub(super) fn explain(error: &clap::Error) -> u8 {
+    let is_help = error.print().is_ok() && !error.use_stderr();
+    if is_help { 0 } else { EXIT_ERROR }
 }
 
 /// Returns how many simulations precede the one that a command is for. [`main`] reports any error.
 pub(super) fn earlier_runs(arguments: Vec<OsString>) -> Option<u32> {
-    Some(Rules::of_report(&Arguments::parse(arguments).ok()?.report()).ok()??.earlier_runs)
+    Some(
+        Rules::of_report(&Arguments::parse(grammar(), arguments).ok()?.report())
+            .ok()??
+            .earlier_runs,
+    )
 }
 
 /// The main function of `cargo mettle`. Returns its exit code.
@@ -48,13 +55,15 @@ pub fn cargo_mettle() -> u8 {
 }
 
 /// Carries out a command within the test. Returns its exit code.
+pub(super) fn main(runner: Result<Runner, Problem>, arguments: Vec<OsString>) -> u8 {
+    parse(arguments)
+        .map_or_else(|code| code, |command| finish(runner.and_then(|it| it.carry_out(&command))))
+}
+
+/// Prints the result of a command, and returns its exit code.
 #[allow(clippy::print_stdout, reason = "command-line output")]
-pub(super) fn main(test: Test, arguments: Vec<OsString>) -> u8 {
-    let command = match parse(arguments) {
-        Ok(command) => command,
-        Err(code) => return code,
-    };
-    let (text, code) = match Runner::new(test).and_then(|runner| runner.carry_out(&command)) {
+pub(super) fn finish(result: Result<(String, Status), Problem>) -> u8 {
+    let (text, code) = match result {
         Ok((text, status)) => (text, status.exit_code()),
         Err(problem @ Problem::Failed(_)) => (problem.to_string(), problem.exit_code()),
         Err(problem) => {
@@ -67,7 +76,7 @@ pub(super) fn main(test: Test, arguments: Vec<OsString>) -> u8 {
 }
 
 impl Runner {
-    fn carry_out(mut self, arguments: &Arguments) -> Result<(String, Status), Problem> {
+    pub(super) fn carry_out(mut self, arguments: &Arguments) -> Result<(String, Status), Problem> {
         let (report, check) = (&arguments.report(), || arguments.get::<String>("check"));
         let limit = || arguments.time_limit().expect("the limit has a default");
         match &*arguments.verb {
@@ -125,6 +134,12 @@ impl Runner {
             .map_err(|error| {
                 Problem::Error(format!("cannot create {}: {error}", path.display()))
             })?;
+        if self.test.system.rules.settings.is_some() {
+            return Ok(format!(
+                "wrote {0}; `mettle run` and `mettle sweep` take it with `--plan {0}`",
+                path.display()
+            ));
+        }
         let argument = path.strip_prefix(&self.program.directory).unwrap_or(path).to_string_lossy();
         Ok(format!("wrote {}; a test runs it with `.plan({argument:?})`", path.display()))
     }

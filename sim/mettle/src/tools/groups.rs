@@ -79,7 +79,7 @@ impl Runner {
         let failed: u64 = groups.iter().map(|(_, runs)| runs).sum();
         let mut overview = vec![format!(
             "mettle: {}: {failed} of {} failed, in {}",
-            self.program.test,
+            self.name,
             count((failed + passed) as usize, "run"),
             count(groups.len(), "group")
         )];

@@ -12,6 +12,7 @@
 //! | `shrink`, `why` | drive the searches of `mettle-plans` |
 //! | `divergence` | finds where two runs of one plan differ |
 //! | `arguments`, `command` | the commands of `cargo mettle` |
+//! | `standalone` | the command `mettle`, which tests a system file |
 
 mod arguments;
 mod cause;
@@ -24,6 +25,7 @@ mod profile;
 mod runner;
 mod sequence;
 mod shrink;
+mod standalone;
 mod summary;
 mod sweep;
 mod why;
@@ -40,7 +42,7 @@ use mettle_reports::program;
 use mettle_world::member::Member;
 
 use crate::FileSystem;
-use crate::job::{CHILD, Job, MARKER};
+use crate::job::{Aborted, CHILD, Job, MARKER};
 use crate::process::isolated;
 use crate::process::request::NODE;
 use crate::scenario::{Options, Source};
@@ -48,6 +50,7 @@ use crate::system::System;
 pub use command::cargo_mettle;
 pub use failure::{Failure, Problem};
 use runner::Runner;
+pub use standalone::mettle_command;
 pub use summary::Summary;
 
 /// A simulation test, as its builder has described it.
@@ -102,6 +105,20 @@ impl Default for Search {
 }
 
 impl Test {
+    pub(crate) fn new(system: System, site: &'static Location<'static>) -> Test {
+        Test {
+            types: system.roles().iter().map(|role| role.main_type).collect(),
+            system,
+            site,
+            source: Source::default(),
+            saved_plan: None,
+            known: None,
+            file_system: None,
+            options: Options::new(),
+            search: Search::default(),
+        }
+    }
+
     /// Registers the simulation in its test. Returns false if this process must skip it.
     pub(crate) fn enter(&mut self, can_skip: bool) -> bool {
         sequence::enter(can_skip).map(|earlier| self.system.rules.earlier_runs = earlier).is_some()
@@ -111,14 +128,16 @@ impl Test {
     pub(crate) fn run(self) -> Result<Summary, Problem> {
         match program::arguments() {
             None => Runner::new(self)?.with_seeds_from_environment()?.sweep(),
-            Some(arguments) if arguments[0] == CHILD => self.child(),
+            Some(arguments) if arguments[0] == CHILD => child(|_| Ok(self)),
             Some(arguments) if arguments[0] == NODE => {
                 let number = arguments.get(2).and_then(|number| number.to_str()?.parse().ok());
                 let (site, member) =
                     (self.site(), Member::new(number.expect("a node has a number")));
                 isolated::main(self.system, site, member)
             }
-            Some(arguments) => std::process::exit(command::main(self, arguments).into()),
+            Some(arguments) => {
+                std::process::exit(command::main(Runner::new(self), arguments).into())
+            }
         }
     }
 
@@ -131,37 +150,42 @@ impl Test {
             .iter()
             .filter(|_| self.system.roles().len() > 1)
             .map(|it| format!("{} {:?} from {:?}", it.nodes, it.name, it.joins_after));
-        let sites = scripts.iter().map(|it| it.site).chain(conditions.iter().map(|it| it.site));
-        let parts = [self.site]
+        let sites = scripts
+            .iter()
+            .map(|it| it.site.clone())
+            .chain(conditions.iter().map(|it| it.site.to_string()));
+        let parts = [self.site.to_string()]
             .into_iter()
             .chain(sites)
-            .map(ToString::to_string)
             .chain(roles)
             .chain(self.types.iter().map(ToString::to_string));
         parts.collect::<Vec<_>>().join(", ")
     }
+}
 
-    fn child(&self) -> ! {
-        // A killed thread may hold the lock of the standard output.
-        let output = std::io::stdout().as_fd().try_clone_to_owned().map(std::fs::File::from);
-        let input = std::io::stdin().as_fd().try_clone_to_owned().map(std::fs::File::from);
-        let result = input.map_err(|error| error.to_string()).and_then(|mut input| {
-            let job = Job::read(&mut input)?;
-            if job.site != self.site() {
-                return Err(format!(
-                    "a test can have only one system from its first `try_run` on, and this one has one at {} and at {}",
-                    self.site(),
-                    job.site
-                ));
-            }
-            let system = System { rules: job.rules.clone(), ..self.system.clone() };
-            crate::report::perform(&job, &system, &mut input)
-        });
-        let line =
-            format!("{MARKER}{}\n", serde_json::to_string(&result).expect("a result serializes"));
-        let is_written = output.and_then(|mut output| output.write_all(line.as_bytes())).is_ok();
-        mettle_libc::exit_now(u8::from(!is_written))
-    }
+/// Performs the job on the standard input, with the test that `find` returns for it.
+fn child(find: impl FnOnce(&Job) -> Result<Test, String>) -> ! {
+    // A killed thread may hold the lock of the standard output.
+    let output = std::io::stdout().as_fd().try_clone_to_owned().map(std::fs::File::from);
+    let input = std::io::stdin().as_fd().try_clone_to_owned().map(std::fs::File::from);
+    let result = input.map_err(|error| error.to_string()).and_then(|mut input| {
+        let job = Job::read(&mut input)?;
+        let test = find(&job)?;
+        if job.site != test.site() {
+            return Err(format!(
+                "a test can have only one system from its first `try_run` on, and this one has one at {} and at {}",
+                test.site(),
+                job.site
+            ));
+        }
+        let system = System { rules: job.rules.clone(), ..test.system };
+        crate::report::perform(&job, &system, &mut input)
+    });
+    let result = result.map_err(|reason| Aborted { reason, stuck: crate::run::stuck() });
+    let line =
+        format!("{MARKER}{}\n", serde_json::to_string(&result).expect("a result serializes"));
+    let is_written = output.and_then(|mut output| output.write_all(line.as_bytes())).is_ok();
+    mettle_libc::exit_now(u8::from(!is_written))
 }
 
 /// Makes each line of `text` safe for a terminal.

@@ -10,12 +10,15 @@ use mettle_scenarios::{Plan, Scenario, seeds};
 use mettle_sweep::child::{self, Forward};
 
 use super::{Problem, Test, say};
-use crate::job::{self, CHILD, Job, Judged, MARKER};
+use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER};
 use crate::known;
-use crate::{saved, scenario};
+use crate::{saved, scenario, system_file};
 
 /// How much of a crashed child's standard error is shown, in characters.
 const STDERR_CHARS: usize = 4000;
+
+/// How often a run is tried again after a thread got stuck. Each attempt costs ten CPU-seconds.
+const DELAYS_MAX: usize = 3;
 
 const TUNABLES: &str = "GLIBC_TUNABLES";
 /// Makes `malloc` fill each block, so that a system that writes uninitialized bytes always writes the same ones.
@@ -30,13 +33,14 @@ pub(super) enum Plans {
 pub(super) struct Runner {
     pub(super) test: Test,
     pub(super) plans: Plans,
+    pub(super) name: String,
     pub(super) program: Program,
     /// Where the test's reports go.
     pub(super) directory: PathBuf,
 }
 
 impl Runner {
-    pub(super) fn new(mut test: Test) -> Result<Runner, Problem> {
+    pub(super) fn new(test: Test) -> Result<Runner, Problem> {
         // libtest names a test's thread after the test.
         let name = std::thread::current().name().filter(|name| *name != "main").map(str::to_owned);
         let name = name.ok_or_else(|| {
@@ -55,6 +59,16 @@ impl Runner {
         );
         let reports =
             path.ancestors().nth(3).unwrap_or(Path::new("target")).join("simulations").join(label);
+        Runner::of(test, name.clone(), Program { path, test: name, directory }, reports)
+    }
+
+    /// Prepares a test that `program` can start again, and whose reports go to `directory`.
+    pub(super) fn of(
+        mut test: Test,
+        name: String,
+        program: Program,
+        directory: PathBuf,
+    ) -> Result<Runner, Problem> {
         let plans = if let Some(path) = &test.saved_plan {
             Plans::Saved(Box::new(saved::load(path, &mut test.system).map_err(Problem::Error)?))
         } else {
@@ -67,12 +81,7 @@ impl Runner {
         test.system.rules.known =
             test.known.as_deref().map(known::load).transpose().map_err(Problem::Error)?;
         test.system.rules.file_system = test.file_system.unwrap_or(test.system.rules.file_system);
-        Ok(Runner {
-            test,
-            plans,
-            program: Program { path, test: name, directory },
-            directory: reports,
-        })
+        Ok(Runner { test, plans, name, program, directory })
     }
 
     pub(super) fn with_seeds_from_environment(mut self) -> Result<Runner, Problem> {
@@ -92,6 +101,7 @@ impl Runner {
             rules: self.test.system.rules.clone(),
             fork: None,
             keeps_all_events: false,
+            delays: Vec::new(),
             exported_crash: None,
             output: job::Output::default(),
         }
@@ -116,7 +126,10 @@ impl Runner {
     }
 
     pub(super) fn run(&self, job: &Job) -> Result<Judged, Problem> {
-        let failed = |reason: String| {
+        let failed = |mut reason: String| {
+            if job.rules.settings.is_some() {
+                reason = system_file::with_keys(&reason);
+            }
             Problem::Error(format!("seed {} has no verdict: {reason}", job.plan.seed))
         };
         let Output { status, stdout, stderr } =
@@ -126,9 +139,13 @@ impl Runner {
             let stderr = abridged(&String::from_utf8_lossy(&stderr), STDERR_CHARS);
             return Err(failed(format!("its process ended with {status}\n{stderr}")));
         };
-        serde_json::from_str::<Result<Judged, String>>(result)
-            .map_err(|error| failed(error.to_string()))?
-            .map_err(failed)
+        match serde_json::from_str(result).map_err(|error| failed(error.to_string()))? {
+            Ok(judged) => Ok(judged),
+            Err(Aborted { stuck: Some(place), .. }) if job.delays.len() < DELAYS_MAX => {
+                self.run(&Job { delays: [&job.delays[..], &[place]].concat(), ..job.clone() })
+            }
+            Err(Aborted { reason, .. }) => Err(failed(reason)),
+        }
     }
 
     fn child(&self, job: &Job) -> io::Result<Output> {

@@ -12,8 +12,8 @@ use mettle_sweep::known;
 use super::{Problem, Test};
 use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
 use crate::verdict::{
-    BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, PUBLISHED, RESTARTS, SYNCS, THREAD_SWITCHES,
-    WAIVED,
+    ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, PUBLISHED, RESTARTS, SYNCS,
+    THREAD_SWITCHES, WAIVED,
 };
 
 /// Maximum number of sites other than `sometimes!` that are listed as never reached.
@@ -67,6 +67,8 @@ pub struct Summary {
     excuses: BTreeMap<String, u64>,
     known: KnownRuns,
     unreached: BTreeSet<Site>,
+    /// How often each assertion of a program has held.
+    assertions: BTreeMap<String, u64>,
     published: BTreeSet<String>,
     ignored_keys: Vec<String>,
     /// The number of runs with each note, by whether it names something that was not checked.
@@ -79,14 +81,19 @@ impl Summary {
     }
 
     /// Describes each `sometimes!` and `buggify!` of the program that was true in no run, and each `always!` and
-    /// `probe!` that never ran.
+    /// `probe!` that never ran. The assertions of commands that never held come first.
     pub fn unreached(&self) -> Vec<String> {
-        self.unreached.iter().map(Site::to_string).collect()
+        self.never_held().cloned().chain(self.unreached.iter().map(Site::to_string)).collect()
     }
 
-    /// Returns how many of those are a `sometimes!`. They come first.
+    fn never_held(&self) -> impl Iterator<Item = &String> {
+        self.assertions.iter().filter(|(_, count)| **count == 0).map(|(name, _)| name)
+    }
+
+    /// Returns how many of those are an assertion or a `sometimes!`. They come first.
     fn never_true(&self) -> usize {
-        self.unreached.iter().filter(|site| site.kind == Kind::Sometimes).count()
+        self.never_held().count()
+            + self.unreached.iter().filter(|site| site.kind == Kind::Sometimes).count()
     }
 
     pub(super) fn add(&mut self, verdict: &Verdict) {
@@ -112,6 +119,9 @@ impl Summary {
         self.published.extend(
             verdict.seen.keys().filter_map(|name| name.strip_prefix(PUBLISHED)).map(str::to_owned),
         );
+        for (name, count) in verdict.seen.iter().filter(|(name, _)| name.starts_with(ASSERTION)) {
+            *self.assertions.entry(name.clone()).or_default() += count;
+        }
         let waived = verdict.seen.iter().filter(|(name, _)| name.starts_with(WAIVED));
         self.waived += waived.map(|(_, count)| count).sum::<u64>();
         for (name, uses) in mettle_excuses::counted(&verdict.seen) {
@@ -209,10 +219,10 @@ impl fmt::Display for Summary {
         if !self.ignored_keys.is_empty() {
             write!(f, "; ignored scenario keys: {}", self.ignored_keys.join(", "))?;
         }
-        if !self.unreached.is_empty() {
-            let shown = self.unreached.len().min(self.never_true() + SHOWN_SITES);
-            write!(f, "; never reached: {}", self.unreached()[..shown].join(", "))?;
-            if let more @ 1.. = self.unreached.len() - shown {
+        if let unreached @ [_, ..] = &self.unreached()[..] {
+            let shown = unreached.len().min(self.never_true() + SHOWN_SITES);
+            write!(f, "; never reached: {}", unreached[..shown].join(", "))?;
+            if let more @ 1.. = unreached.len() - shown {
                 write!(f, " and {more} more")?;
             }
         }

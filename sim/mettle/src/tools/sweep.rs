@@ -42,7 +42,7 @@ impl Runner {
                 (Some(plan.seed), 0..0, self.test.options.keys().map(ToString::to_string).collect())
             }
         };
-        let passed = Summary::new(&self.program.test, ignored);
+        let passed = Summary::new(&self.name, ignored);
         let mut results = Results { passed, failed: Failures::default() };
         // The time limit is checked between seeds, so that it never cuts the crash points of one short.
         let time = Limits::start(search.time_limit);
@@ -66,7 +66,7 @@ impl Runner {
         error.map_or_else(|| results.passed.require_activity(&self.test), Err)
     }
 
-    fn warn(&self) {
+    pub(super) fn warn(&self) {
         let nodes = self.test.system.nodes();
         match &self.plans {
             Plans::Drawn(scenario) => {
@@ -83,7 +83,7 @@ impl Runner {
     }
 
     /// Returns the name of a seed's report, and its plan.
-    fn plan(&self, seed: u64) -> (String, Plan) {
+    pub(super) fn plan(&self, seed: u64) -> (String, Plan) {
         match &self.plans {
             Plans::Drawn(scenario) => {
                 (format!("seed-{seed}"), planner::plan(scenario, seed, &self.test.system))
@@ -102,7 +102,8 @@ impl Runner {
     ) -> Result<(), Stop> {
         let work = |item: T| {
             let (name, plan) = plan(&item);
-            let job = self.job(plan);
+            let mut job = self.job(plan);
+            job.output.error_report = Some(self.directory.join(&name));
             let verdict = self.run(&job).map_err(Stop::Error)?.verdict;
             let differs = verdict.verdict == Status::Pass
                 && self.test.search.twice

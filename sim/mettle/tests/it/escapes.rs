@@ -33,14 +33,6 @@ fn a_datagram_outside_the_simulated_network() {
 }
 
 #[test]
-fn a_unix_socket() {
-    error(
-        program(1, |_| Ok(std::os::unix::net::UnixListener::bind("socket").map(drop)?)),
-        "socket: address family 1",
-    );
-}
-
-#[test]
 fn a_real_file() {
     let path = format!("{REAL}/escaped");
     let write = path.clone();

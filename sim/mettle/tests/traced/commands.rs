@@ -49,11 +49,6 @@ fn a_missing_program_is_named() {
 }
 
 #[test(needs(PTRACE))]
-fn a_fork_is_an_escape() {
-    error(alone(|_| Command::new("sh").args(["-c", "(:) & wait"])), &["m1: ", "a child process"]);
-}
-
-#[test(needs(PTRACE))]
 fn a_mistake_in_the_function_is_an_error() {
     error(alone(|node| Command::new("sh").args(node.with_role("db"))), &["unknown role `db`"]);
 }

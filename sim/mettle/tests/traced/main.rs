@@ -10,6 +10,7 @@ mod failures;
 mod nodes;
 mod redis;
 mod support;
+mod system_files;
 
 fn main() -> std::process::ExitCode {
     mettle_testing::main()

@@ -1,0 +1,352 @@
+//! System files: scenarios that also say which programs run. `docs/any-program.md` describes their keys.
+
+mod program;
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use crate::error::LoadError;
+use crate::reader::{Layers, Section, Source, TOP_LEVEL};
+use crate::scenario::check_top_level;
+use crate::time::SECOND;
+use program::MACHINE_KEYS;
+pub use program::Program;
+
+/// The keys that a system file has besides those of a scenario.
+pub const KEYS: [&str; 12] = [
+    "role",
+    "clients",
+    "script",
+    "machine",
+    "variables",
+    "faults",
+    "allow",
+    "probes",
+    "file_system",
+    "date",
+    "recover_within",
+    "stop_within",
+];
+/// What `allow` may list.
+pub const WAIVERS: [&str; 6] = ["errors", "escapes", "exits", "hangs", "panics", "standbys"];
+/// The placeholders that differ between hosts.
+const OF_HOST: [&str; 3] = ["id", "name", "ip"];
+
+/// What a system file says besides its scenario.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct SystemFile {
+    /// The roles, in the order of their nodes' numbers.
+    pub roles: Vec<Role>,
+    /// The clients of a model.
+    pub clients: Option<Clients>,
+    /// The scripts of all phases.
+    pub scripts: Vec<Script>,
+    /// The kinds of faults that each seed draws from. It is `None` if the file does not mention faults at all.
+    pub faults: Option<Vec<String>>,
+    /// Some of the [`WAIVERS`].
+    pub allowed: Vec<String>,
+    /// The names of the assertions that faults can wait for.
+    pub probes: Vec<String>,
+    /// Whether a power loss keeps only what POSIX promises.
+    pub is_posix: bool,
+    /// The start of each run, in seconds since the Unix epoch.
+    pub date: Option<u64>,
+    /// The time that the system may need to serve again after a fault (ns).
+    pub recovery_ns: Option<u64>,
+    /// The grace period of a `stop` fault (ns).
+    pub stop_ns: Option<u64>,
+}
+
+/// A group of nodes that run the same program.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Role {
+    /// Its name.
+    pub name: String,
+    /// Its number of nodes.
+    pub nodes: u32,
+    /// How long after the start of the traffic they start (ns).
+    pub joins_after_ns: u64,
+    /// What they run.
+    pub program: Program,
+    /// How to tell that one serves.
+    pub ready: Option<Readiness>,
+}
+
+/// A node is ready once all of these hold.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Readiness {
+    /// It listens on this TCP port.
+    pub port: Option<u16>,
+    /// Its current process has printed this text.
+    pub line: Option<String>,
+    /// This succeeds on another host.
+    pub program: Option<Program>,
+}
+
+/// The programs that perform a model's operations.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Clients {
+    /// Their number.
+    pub count: u16,
+    /// `map`, `register` or `log`.
+    pub model: &'static str,
+    /// The role whose nodes they connect to, if not all.
+    pub role: Option<String>,
+    /// What they run.
+    pub program: Program,
+}
+
+/// A program that passes by its exit code.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Script {
+    /// `setup`, `traffic` or `final`.
+    pub phase: &'static str,
+    /// Its name in messages.
+    pub name: String,
+    /// Its file and line.
+    pub place: String,
+    /// What it runs.
+    pub program: Program,
+}
+
+struct Context {
+    directory: PathBuf,
+    variables: BTreeMap<String, String>,
+}
+
+impl Context {
+    fn fill(&self, text: &str) -> String {
+        fill(text, |name| self.variables.get(name).cloned())
+    }
+}
+
+/// Replaces each `{name}` that has a value. Other braces stay, because configuration files have their own.
+pub fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
+    let mut parts = text.split('{');
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, part| {
+        match part.split_once('}').and_then(|(name, rest)| Some((value(name)?, rest))) {
+            Some((value, rest)) => text + &value + rest,
+            None => text + "{" + part,
+        }
+    })
+}
+
+impl SystemFile {
+    /// Parses the file at `path` from its text. `settings` replace the values of its variables.
+    pub fn parse(
+        path: &Path,
+        text: &str,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<SystemFile, LoadError> {
+        let layers = &Layers::load(
+            &path.display().to_string(),
+            text.trim_start_matches('\u{feff}'),
+            &crate::file::read_text,
+        )?;
+        let (table, warnings) = (layers.merged()?, &RefCell::default());
+        let root = &Section::new(
+            Source { layers, probes: &[], known_keys: Vec::new, warnings },
+            TOP_LEVEL,
+            0..0,
+            &table,
+        );
+        check_top_level(root, &KEYS)?;
+        let directory = std::path::absolute(path).unwrap_or_default().with_file_name("");
+        let context = &Context { directory, variables: variables(root, settings)? };
+        let mut machine = Program::usual();
+        if let Some(table) = root.section("machine", "[machine]")? {
+            table.only(&MACHINE_KEYS)?;
+            machine = machine.with_machine(&table, context)?;
+        }
+        let program = |table: &Section<'_>, keys: &[&str]| {
+            table.only(&[keys, &["command"], &MACHINE_KEYS].concat())?;
+            machine.clone().with_machine(table, context)?.with_command(table, context)
+        };
+        let roles = root.sections("role")?.into_iter().map(|it| role(&it, &program, context));
+        let roles: Vec<Role> = roles.collect::<Result<_, _>>()?;
+        if roles.is_empty() {
+            return Err(root
+                .complain("role", "the file has no `[[role]]`")
+                .remedy("add one, with a `command`")
+                .into());
+        }
+        let clients =
+            root.section("clients", "[clients]")?.map(|it| clients(&it, &program, &roles));
+        let scripts = root.sections("script")?.into_iter().map(|it| script(&it, &program));
+        let has_own_faults = root.has("swarm") || root.has("fault");
+        Ok(SystemFile {
+            clients: clients.transpose()?,
+            scripts: scripts.collect::<Result<_, _>>()?,
+            roles,
+            faults: root.texts("faults")?.or(has_own_faults.then(Vec::new)),
+            allowed: allowed(root)?,
+            probes: root.texts("probes")?.unwrap_or_default(),
+            is_posix: root
+                .word("file_system", &[("journalled", false), ("posix", true)])?
+                .unwrap_or(false),
+            date: date(root, context)?,
+            recovery_ns: limit(root, "recover_within")?,
+            stop_ns: limit(root, "stop_within")?,
+        })
+    }
+}
+
+/// Reads a table's program, and rejects all further keys but these.
+type ReadProgram<'a> = &'a dyn Fn(&Section<'_>, &[&str]) -> Result<Program, LoadError>;
+
+fn variables(
+    root: &Section<'_>,
+    settings: &BTreeMap<String, String>,
+) -> Result<BTreeMap<String, String>, LoadError> {
+    let declared = root.string_table("variables", "[variables]")?;
+    if let Some((name, value)) = declared.iter().find(|(name, _)| OF_HOST.contains(name)) {
+        return Err(root.reject(
+            value,
+            format!("`{{{name}}}` is the {name} of each host"),
+            "rename the variable",
+        ));
+    }
+    let names: Vec<&str> = declared.iter().map(|(name, _)| *name).collect();
+    if let Some(name) = settings.keys().find(|it| !names.contains(&it.as_str())) {
+        let complaint = root.complain(
+            "variables",
+            format!("`--set` names `{name}`, which is no variable of this file"),
+        );
+        return Err(complaint
+            .allowed(name, &names)
+            .remedy("give it a default in `[variables]`")
+            .into());
+    }
+    let defaults = declared.iter().map(|(name, text)| ((*name).to_owned(), text.value.to_owned()));
+    Ok(defaults.chain(settings.clone()).collect())
+}
+
+fn role(
+    table: &Section<'_>,
+    program: ReadProgram<'_>,
+    context: &Context,
+) -> Result<Role, LoadError> {
+    let program = program(table, &["name", "nodes", "joins_after", "ready"])?;
+    let ready = table.section("ready", "`ready`")?.map(|ready| {
+        let keys = ["port", "line", "command"];
+        ready.only(&keys)?;
+        if !keys.iter().any(|key| ready.has(key)) {
+            return Err(table
+                .complain("ready", "`ready` is empty")
+                .remedy("add `port`, `line` or `command`")
+                .into());
+        }
+        Ok::<_, LoadError>(Readiness {
+            port: ready.number("port", 1..=u16::MAX.into())?.map(|it| it as u16),
+            line: ready
+                .has("line")
+                .then(|| ready.required("line"))
+                .transpose()?
+                .map(|it| context.fill(&it)),
+            program: ready
+                .has("command")
+                .then(|| program.clone().with_command(&ready, context))
+                .transpose()?,
+        })
+    });
+    Ok(Role {
+        name: if table.has("name") { table.required("name")? } else { "node".to_owned() },
+        nodes: table.number("nodes", 1..=128)?.unwrap_or(1) as u32,
+        joins_after_ns: table.time("joins_after")?.unwrap_or(0),
+        ready: ready.transpose()?,
+        program,
+    })
+}
+
+fn clients(
+    table: &Section<'_>,
+    program: ReadProgram<'_>,
+    roles: &[Role],
+) -> Result<Clients, LoadError> {
+    let (program, role) = (program(table, &["count", "model", "role"])?, table.string("role")?);
+    let initial = roles.iter().filter(|it| it.joins_after_ns == 0);
+    let names: Vec<&str> = initial.map(|it| it.name.as_str()).collect();
+    if let Some(unknown) = role.as_ref().filter(|it| !names.contains(&it.value)) {
+        return Err(table.unknown_word("initial role", unknown, &names));
+    }
+    Ok(Clients {
+        count: table.number("count", 1..=99)?.unwrap_or(2) as u16,
+        model: table
+            .word("model", &["map", "register", "log"].map(|it| (it, it)))?
+            .unwrap_or("map"),
+        role: role.map(|it| it.value.to_owned()),
+        program,
+    })
+}
+
+fn script(table: &Section<'_>, program: ReadProgram<'_>) -> Result<Script, LoadError> {
+    let program = program(table, &["phase", "name"])?;
+    let phase = table.word("phase", &["setup", "traffic", "final"].map(|it| (it, it)))?;
+    let missing = || {
+        table
+            .complain("phase", "`phase` is missing in [[script]]")
+            .remedy("add \"setup\", \"traffic\" or \"final\"")
+    };
+    let place = table.complain("command", "");
+    Ok(Script {
+        phase: phase.ok_or_else(missing)?,
+        name: if table.has("name") { table.required("name")? } else { program.command[0].clone() },
+        place: format!(
+            "{}:{}",
+            Path::new(&place.file).file_name().unwrap_or_default().display(),
+            place.line
+        ),
+        program,
+    })
+}
+
+fn allowed(root: &Section<'_>) -> Result<Vec<String>, LoadError> {
+    let words = root.strings("allow")?.unwrap_or_default();
+    match words.iter().find(|word| !WAIVERS.contains(&word.value)) {
+        Some(word) => Err(root.unknown_word("waiver", word, &WAIVERS)),
+        None => Ok(words.iter().map(|word| word.value.to_owned()).collect()),
+    }
+}
+
+fn limit(root: &Section<'_>, key: &str) -> Result<Option<u64>, LoadError> {
+    match root.time(key)? {
+        Some(ns) if !(1..=3600 * SECOND).contains(&ns) => Err(root
+            .complain(key, format!("`{key}` is out of range"))
+            .remedy("write a time above zero, and at most an hour")
+            .into()),
+        time => Ok(time),
+    }
+}
+
+fn date(root: &Section<'_>, context: &Context) -> Result<Option<u64>, LoadError> {
+    let Some(text) = root.string("date")? else { return Ok(None) };
+    let wrong = || {
+        root.reject(
+            &text,
+            "`date` is not a day from 1971 to 2199".to_owned(),
+            "write one such as \"2027-03-31\"",
+        )
+    };
+    days_since_1970(&context.fill(text.value)).map(|days| Some(days * 86_400)).ok_or_else(wrong)
+}
+
+fn days_since_1970(date: &str) -> Option<u64> {
+    let numbers: Vec<u64> = date.split('-').map(|it| it.parse().ok()).collect::<Option<_>>()?;
+    let [year @ 1971..2200, month @ 1..=12, day @ 1..=31] = numbers[..] else { return None };
+    let leap_day = |year: u64| u64::from(year.is_multiple_of(4) && year != 2100);
+    let lengths = [31, 28 + leap_day(year), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
+    let before = (1970..year)
+        .map(|it| 365 + leap_day(it))
+        .chain(lengths.into_iter().take(month as usize - 1));
+    (day <= lengths[month as usize - 1]).then(|| before.sum::<u64>() + day - 1)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,149 @@
+//! A program of a system file, with all that it finds on its machine.
+
+use std::collections::BTreeMap;
+use std::path::{Component, Path, PathBuf};
+
+use super::Context;
+use crate::error::LoadError;
+use crate::reader::{Located, Section};
+
+/// The keys that describe a machine. `[machine]` has their defaults.
+pub(super) const MACHINE_KEYS: [&str; 4] = ["env", "files", "mount", "user"];
+/// The real directories of installed programs, which every machine has.
+const INSTALLED: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
+const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// Where a machine has the files beside the system file that a command names.
+const APP: &str = "/app";
+
+/// A command and its machine. The texts may still have `{id}`, `{name}` and `{ip}`.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Program {
+    /// The program's simulated path or its name, and the arguments.
+    pub command: Vec<String>,
+    /// The environment.
+    pub env: BTreeMap<String, String>,
+    /// The text of each file, by its simulated path.
+    pub files: BTreeMap<String, String>,
+    /// The real path of each mount, by its simulated path.
+    pub mounts: BTreeMap<String, PathBuf>,
+    /// The id of the user and the group.
+    pub user: u32,
+}
+
+impl Program {
+    /// Returns the machine of a file without `[machine]`.
+    pub(super) fn usual() -> Program {
+        let installed = INSTALLED.into_iter().filter(|it| Path::new(it).is_dir());
+        Program {
+            env: [("PATH", PATH), ("HOME", "/tmp")]
+                .map(|(name, value)| (name.into(), value.into()))
+                .into(),
+            mounts: installed.map(|it| (it.to_owned(), it.into())).collect(),
+            ..Program::default()
+        }
+    }
+
+    /// Adds what the [`MACHINE_KEYS`] of a table say.
+    pub(super) fn with_machine(
+        mut self,
+        table: &Section<'_>,
+        context: &Context,
+    ) -> Result<Program, LoadError> {
+        for (name, value) in table.string_table("env", "`env`")? {
+            if name.is_empty() || name.contains(['=', '\0']) || value.value.contains('\0') {
+                let problem = format!("{name:?} cannot be an environment variable");
+                return Err(table.reject(&value, problem, "remove the `=` or the null character"));
+            }
+            self.env.insert(name.to_owned(), context.fill(value.value));
+        }
+        for (path, text) in table.string_table("files", "`files`")? {
+            self.files.insert(simulated(table, path, &text)?, context.fill(text.value));
+        }
+        for (path, given) in table.string_table("mount", "`mount`")? {
+            let real = context.directory.join(context.fill(given.value));
+            if let Err(error) = real.metadata() {
+                let problem = format!("cannot mount {}: {error}", real.display());
+                return Err(table.reject(
+                    &given,
+                    problem,
+                    "write a real path, absolute or relative to this file",
+                ));
+            }
+            self.mounts.insert(simulated(table, path, &given)?, real);
+        }
+        self.user =
+            table.number("user", 0..=u64::from(u32::MAX - 1))?.map_or(self.user, |it| it as u32);
+        Ok(self)
+    }
+
+    /// Sets the `command` of a table. A word that names a file beside the system file gets a mount.
+    pub(super) fn with_command(
+        mut self,
+        table: &Section<'_>,
+        context: &Context,
+    ) -> Result<Program, LoadError> {
+        let words = table.strings("command")?.unwrap_or_default();
+        let Some(program) = words.first().filter(|it| !it.value.is_empty()) else {
+            let remedy = "write `command = [\"PROGRAM\", \"ARGUMENT\", …]`";
+            return Err(table
+                .complain("command", "`command` names no program")
+                .remedy(remedy)
+                .into());
+        };
+        if let Some(word) = words.iter().find(|it| it.value.contains('\0')) {
+            return Err(table.reject(
+                word,
+                "an argument has a null character".to_owned(),
+                "remove it",
+            ));
+        }
+        self.command =
+            words.iter().map(|word| self.place(context.fill(word.value), context)).collect();
+        let path = Path::new(&self.command[0]);
+        if path.is_relative() && self.command[0].contains('/') {
+            let problem = format!("there is no file {}", context.directory.join(path).display());
+            return Err(table.reject(
+                program,
+                problem,
+                "write a path that is absolute, or relative to this file",
+            ));
+        }
+        if path.is_absolute()
+            && path.is_file()
+            && !self.mounts.keys().any(|it| path.starts_with(it))
+        {
+            self.mounts.insert(self.command[0].clone(), path.to_owned());
+        }
+        Ok(self)
+    }
+
+    fn place(&mut self, word: String, context: &Context) -> String {
+        let real = context.directory.join(&word);
+        if Path::new(&word).is_absolute() || !real.is_file() {
+            return word;
+        }
+        let names = Path::new(&word).components().filter(|it| matches!(it, Component::Normal(_)));
+        let path = Path::new(APP).join(names.collect::<PathBuf>()).to_string_lossy().into_owned();
+        self.mounts.insert(path.clone(), real);
+        path
+    }
+}
+
+/// Checks a simulated path. An error points at its value.
+fn simulated(table: &Section<'_>, path: &str, value: &Located<&str>) -> Result<String, LoadError> {
+    let plain = path.trim_end_matches('/');
+    let mut names = plain.split('/');
+    if names.next() == Some("")
+        && !plain.is_empty()
+        && names.all(|it| !matches!(it, "" | "." | ".."))
+    {
+        return Ok(plain.to_owned());
+    }
+    let problem = format!("{path:?} cannot be a path on the simulated machine");
+    Err(table.reject(
+        value,
+        problem,
+        "write an absolute path as the key, such as \"/etc/app.conf\"",
+    ))
+}

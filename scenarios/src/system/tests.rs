@@ -1,0 +1,50 @@
+use super::*;
+
+const ROLE: &str = "[[role]]\ncommand = ['server']\n";
+
+/// Parses a file beside this crate's manifest.
+fn parse(text: &str, settings: &[(&str, &str)]) -> Result<SystemFile, LoadError> {
+    let settings = settings.iter().map(|(name, value)| ((*name).into(), (*value).into())).collect();
+    SystemFile::parse(&Path::new(env!("CARGO_MANIFEST_DIR")).join("system.toml"), text, &settings)
+}
+
+#[test]
+fn variables_and_files_beside_it_are_resolved() {
+    let text = "date = '2028-03-01'\nvariables = { a = '1', b = '2' }\nmachine.env.A = '{a}'\n\
+                [[role]]\ncommand = ['x', '{b} {id} {c {a}}', './Cargo.toml', 'src']\nmount = { '/s/' = 'src' }";
+    let file = parse(text, &[("b", "{a}")]).unwrap();
+    let program = &file.roles[0].program;
+    assert_eq!(program.command, ["x", "{a} {id} {c 1}", "/app/Cargo.toml", "src"]);
+    assert_eq!(program.env["A"], "1");
+    assert!(program.mounts["/app/Cargo.toml"].is_file() && program.mounts["/s"].is_dir());
+    assert_eq!((file.date, file.faults), (Some(1_835_481_600), None));
+}
+
+#[test]
+fn a_mistake_is_named_with_its_line() {
+    for (before, after, line, problem) in [
+        ("rol = 1\n", "", 1, "did you mean `role`?"),
+        ("", "redy.port = 1", 3, "did you mean `ready`?"),
+        ("", "ready = {}", 3, "`ready` is empty"),
+        ("", "ready.port = 70000", 3, "65535"),
+        ("", "mount = { '/a' = 'none' }", 3, "cannot mount"),
+        ("", "files = { 'a' = '' }", 3, "\"a\" cannot be a path"),
+        ("", "env.A = 1", 3, "must be a string"),
+        ("", "[clients]\ncommand = ['./none']", 4, "there is no file"),
+        ("", "[clients]\ncommand = ['c']\nrole = 'db'", 5, "unknown initial role `db`"),
+        ("", "[[script]]\ncommand = ['s']", 3, "`phase` is missing"),
+        ("", "[[script]]\ncommand = []", 4, "`command` names no program"),
+        ("allow = ['exit']\n", "", 1, "did you mean `exits`?"),
+        ("date = '2027-02-29'\n", "", 1, "is not a day"),
+        ("recover_within = '0s'\n", "", 1, "out of range"),
+        ("variables.id = ''\n", "", 1, "rename the variable"),
+    ] {
+        let error = parse(&[before, ROLE, after].concat(), &[]).unwrap_err().to_string();
+        assert!(
+            error.contains(&format!("system.toml:{line}:")) && error.contains(problem),
+            "{error}"
+        );
+    }
+    assert!(parse("", &[]).unwrap_err().to_string().contains("no `[[role]]`"));
+    assert!(parse(ROLE, &[("a", "")]).unwrap_err().to_string().contains("no variable"));
+}

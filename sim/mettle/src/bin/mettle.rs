@@ -1,0 +1,5 @@
+//! `mettle`: tests the programs that a system file describes.
+
+fn main() -> std::process::ExitCode {
+    mettle::mettle_command().into()
+}

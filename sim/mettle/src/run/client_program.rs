@@ -1,0 +1,196 @@
+//! A client that is a program: it reads one JSON request per line, and prints one answer for each.
+
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
+
+use mettle_scenarios::system::Clients;
+use mettle_world::host::Host;
+use mettle_world::member::Member;
+use serde_json::{Map, Value, json};
+
+use super::Run;
+use super::lanes::client_host;
+use crate::history::{Reply, quote};
+use crate::models::{log, map, register};
+use crate::system::{Caller, Rotation, TIMED_OUT};
+use crate::system_file::command;
+use crate::{Answer, Node};
+
+const FORMS: &str = r#"each line of its standard output must be {"id":N,"ok":RESULT}, {"id":N,"fail":"why"} or {"id":N,"unknown":"why"}; print anything else to standard error"#;
+
+/// The requests that a program has, and its answer to the latest.
+#[derive(Default)]
+pub(super) struct Mailbox {
+    /// The ids of the latest request, and of the latest one that needs no more answer.
+    sent: u64,
+    answered: u64,
+    /// The answer, and the line that has it.
+    answer: Option<(Printed, String)>,
+    waker: Option<Waker>,
+}
+
+enum Printed {
+    Ok(Value),
+    Fail(String),
+    Unknown(String),
+}
+
+fn parse(line: &str) -> Option<(u64, Printed)> {
+    let mut fields: Map<String, Value> = serde_json::from_str(line).ok()?;
+    let id = fields.remove("id")?.as_u64()?;
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let printed = match fields.iter().next().filter(|_| fields.len() == 1)? {
+        (name, value) if name == "ok" => Printed::Ok(value.clone()),
+        (name, value) if name == "fail" => Printed::Fail(text(value)),
+        (name, value) if name == "unknown" => Printed::Unknown(text(value)),
+        _ => return None,
+    };
+    Some((id, printed))
+}
+
+/// Converts the result of the operation `verb` to the reply of a model. The error says what the result must be.
+fn reply(model: &str, verb: &str, result: Value) -> Result<Reply, &'static str> {
+    let number = |result| serde_json::from_value(result).or(Err("a number, or null"));
+    Ok(match (model, verb) {
+        ("map", "get") => Reply::new(map::Reply::Value(number(result)?)),
+        ("map", _) => Reply::new(map::Reply::Done),
+        ("register", "read") => Reply::new(register::Reply::Value(number(result)?)),
+        ("register", "cas") => {
+            Reply::new(register::Reply::Swapped(result.as_bool().ok_or("true or false")?))
+        }
+        ("register", _) => Reply::new(register::Reply::Done),
+        (_, "read") => Reply::new(log::Reply::Entries(
+            serde_json::from_value(result).or(Err("a list of numbers"))?,
+        )),
+        _ => Reply::new(log::Reply::Done),
+    })
+}
+
+impl Run {
+    pub(super) fn receive_answer(&self, host: Host, line: &str) {
+        let state = &mut *self.state();
+        let mailbox = state.mailboxes.entry(host).or_default();
+        let problem = match parse(line) {
+            None => FORMS.to_owned(),
+            Some((id, _)) if id <= mailbox.answered || id > mailbox.sent => {
+                format!("no request with the id {id} awaits an answer")
+            }
+            Some((id, printed)) => {
+                // The answer to an earlier request is late, and its operation stays unknown.
+                (mailbox.answered, mailbox.answer) =
+                    (id, (id == mailbox.sent).then(|| (printed, line.to_owned())));
+                mailbox.waker.take().into_iter().for_each(Waker::wake);
+                return;
+            }
+        };
+        self.abandon(state, format!("the client {host} printed `{}`: {problem}", quote(line)));
+    }
+}
+
+pub(super) struct ClientProgram {
+    run: Run,
+    host: Host,
+    clients: Arc<Clients>,
+    nodes: Rotation,
+    is_connected: bool,
+}
+
+impl ClientProgram {
+    pub(super) fn new(
+        run: Run,
+        lane: u16,
+        clients: Arc<Clients>,
+        nodes: Vec<Node>,
+    ) -> ClientProgram {
+        ClientProgram {
+            run,
+            host: client_host(lane),
+            clients,
+            nodes: Rotation(nodes),
+            is_connected: false,
+        }
+    }
+
+    fn mailbox<T>(&self, work: impl FnOnce(&mut Mailbox) -> T) -> T {
+        work(self.run.state().mailboxes.entry(self.host).or_default())
+    }
+
+    /// Sends a request. Returns its answer and the line that has it, unless the deadline comes first.
+    fn ask(&self, verb: &str, argument: &Value, deadline: Duration) -> Option<(Printed, String)> {
+        let world = &self.run.world;
+        let id = self.mailbox(|it| {
+            (it.sent, it.answer) = (it.sent + 1, None);
+            it.sent
+        });
+        // A program that has closed its input never answers.
+        world.send_request(self.host, &format!("{{\"id\":{id},\"{verb}\":{argument}}}\n"));
+        world.block_until(world.now_ns() + deadline.as_nanos() as u64, |waker| {
+            self.mailbox(|it| {
+                it.waker = Some(waker.clone());
+                it.answer.is_some()
+            })
+        });
+        self.mailbox(|it| it.answer.take())
+    }
+}
+
+impl Caller for ClientProgram {
+    fn sleep(&mut self, duration: Duration) {
+        let world = &self.run.world;
+        world.block_until(world.now_ns() + duration.as_nanos() as u64, |_| false);
+    }
+
+    fn connect(&mut self, deadline: Duration) -> Result<(), String> {
+        if self.is_connected {
+            return Ok(());
+        }
+        let (world, nodes) = (&self.run.world, self.nodes.advance());
+        // A start is costly, so a program is replaced only once it owes two answers.
+        if !world.is_running(self.host) || self.mailbox(|it| it.answered + 2 <= it.sent) {
+            world.kill(self.host);
+            self.mailbox(|it| it.answered = it.sent);
+            world.start_client(self.host, command(&self.clients.program, self.host));
+        }
+        let names: Vec<String> = nodes.iter().map(Node::to_string).collect();
+        match self.ask("connect", &json!(names), deadline).ok_or(TIMED_OUT)?.0 {
+            Printed::Ok(_) => self.is_connected = true,
+            Printed::Fail(error) | Printed::Unknown(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn disconnect(&mut self, next: Option<Member>) {
+        self.is_connected = false;
+        self.nodes.prefer(next);
+    }
+
+    fn first(&self) -> Member {
+        self.nodes.first()
+    }
+
+    fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply> {
+        let (verb, argument) = match op.as_object().and_then(|it| it.iter().next()) {
+            Some((verb, argument)) => (verb.as_str(), argument),
+            None => (op.as_str().unwrap_or_default(), &Value::Null),
+        };
+        let error = match self.ask(verb, argument, deadline) {
+            None => TIMED_OUT.to_owned(),
+            Some((Printed::Unknown(error), _)) => error,
+            Some((Printed::Fail(_), _)) => return Answer::DidNotHappen,
+            Some((Printed::Ok(result), line)) => match reply(self.clients.model, verb, result) {
+                Ok(reply) => return Answer::Ok(reply),
+                Err(wanted) => {
+                    let (host, line) = (self.host, quote(&line));
+                    let problem = format!(
+                        "the client {host} printed `{line}`: the result of `{verb}` must be {wanted}"
+                    );
+                    self.run.record_misuse(problem.clone());
+                    problem
+                }
+            },
+        };
+        self.is_connected = false;
+        Answer::Unknown(error)
+    }
+}

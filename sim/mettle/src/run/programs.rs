@@ -1,0 +1,84 @@
+//! Runs the programs that end by themselves, and handles what any program reports besides its log.
+
+use std::sync::OnceLock;
+
+use mettle_kernel::signal;
+use mettle_libc::{ExitStatus, Notice};
+use mettle_scenarios::time::SECOND;
+use mettle_world::host::Host;
+
+use super::Run;
+use crate::Command;
+use crate::history::quote;
+use crate::rules::{NO_ESCAPE, NO_PANIC, violation};
+
+/// Maximum number of different escapes that a run names.
+const ESCAPES_MAX: usize = 20;
+/// For how long a run goes on after its first escape, to name further ones (ns).
+const ESCAPES_NS: u64 = SECOND;
+
+/// It is a static, because a run that gets stuck leaves no state.
+static STUCK: OnceLock<[u64; 2]> = OnceLock::new();
+
+/// Returns the computation at which this process's run got stuck, if it did.
+pub(crate) fn stuck() -> Option<[u64; 2]> {
+    STUCK.get().copied()
+}
+
+impl Run {
+    /// Runs a command on a host of its own. Returns `None` at the deadline or a finding, and leaves it running.
+    pub(super) async fn run_helper(
+        &self,
+        host: Host,
+        command: Command,
+        deadline_ns: u64,
+    ) -> Option<Result<(), String>> {
+        self.state().helpers.insert(host, None);
+        self.world.start_command(host, move || command);
+        self.until(deadline_ns, |state| state.helpers[&host].is_some()).await;
+        let reason = self.state().helpers[&host].clone()?;
+        Some(if self.world.exit_status(host) == Some(ExitStatus::Code(0)) {
+            Ok(())
+        } else {
+            Err(reason)
+        })
+    }
+
+    /// Runs inside the kernel.
+    pub(super) fn observe_notice(&self, host: Host, notice: Notice<'_>) {
+        match notice {
+            Notice::Answer(line) => self.receive_answer(host, line),
+            Notice::Assertion(line) => self.receive_assertion(host, line),
+            Notice::Escape(reason) => {
+                let escapes = &mut self.state().escapes;
+                if escapes.len() < ESCAPES_MAX && escapes.iter().all(|(_, known)| known != reason) {
+                    escapes.push((host, reason.to_owned()));
+                    self.world.notify();
+                }
+            }
+            Notice::Crash(name, number) => {
+                let reason = format!(
+                    "{host} panicked: its child process `{}` crashed with {}",
+                    quote(name),
+                    signal::name(number)
+                );
+                let state = &mut *self.state();
+                if self.report(state, violation(NO_PANIC, self.world.now_ns(), None, reason)) {
+                    state.quoted = Some(host);
+                }
+            }
+            Notice::Stuck(place) => _ = STUCK.set(place),
+            _ => {}
+        }
+    }
+
+    /// Ends a run soon after an escape that the test does not allow.
+    pub(super) async fn check_escapes(self) {
+        if !self.system.rules.waived.contains(NO_ESCAPE)
+            && self.until(u64::MAX, |state| !state.escapes.is_empty()).await
+        {
+            self.until(self.world.now_ns() + ESCAPES_NS, |_| false).await;
+            self.abandon(&mut self.state(), String::new());
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Applies the readiness test of each role: before the setup, and after the faults are healed.
+
+use mettle_checker::display::duration;
+use mettle_scenarios::system::Readiness;
+use mettle_scenarios::time::SECOND;
+use mettle_world::host::{ClientNumber, Host};
+use mettle_world::member::Member;
+
+use super::{Run, State};
+use crate::history::quote;
+use crate::rules::{SETUP, violation};
+use crate::system::TIMED_OUT;
+use crate::system_file::command;
+
+/// The interval at which the nodes are tested, and the further pause after a command has failed (ns).
+const POLL_NS: u64 = SECOND / 20;
+const RETRY_NS: u64 = SECOND / 5;
+/// The host on which the commands run, one at a time.
+const TESTER: Host = Host::Client(ClientNumber::ASKER);
+
+/// The parts of its test that a process has passed.
+#[derive(Default)]
+pub(super) struct Progress {
+    has_printed: bool,
+    has_answered: bool,
+}
+
+impl Run {
+    fn readiness(&self, member: Member) -> Option<&Readiness> {
+        self.system.role_of(member)?.ready.as_deref()
+    }
+
+    pub(super) fn note_ready_line(&self, state: &mut State, member: Member, text: &str) {
+        if let Some(line) = self.readiness(member).and_then(|it| it.line.as_ref()) {
+            state.node(member).readiness.has_printed |= text.contains(line);
+        }
+    }
+
+    /// Waits until the initial nodes are ready, and fails the setup if that takes too long.
+    pub(super) async fn await_readiness(&self) {
+        while let Some((member, problem)) =
+            self.first_unready(|member| self.system.joins_later(member)).await
+        {
+            let now_ns = self.world.now_ns();
+            if now_ns >= self.plan.converge_ns {
+                let limit = duration(self.plan.converge_ns);
+                let reason =
+                    format!("{problem}; it has started {limit} ago, which is `converge_within`");
+                let state = &mut *self.state();
+                if self.report(state, violation(SETUP, now_ns, None, reason)) {
+                    state.quoted = Some(Host::Member(member));
+                }
+                return;
+            }
+            self.until(now_ns + POLL_NS, |_| false).await;
+            if !self.state().findings.is_empty() {
+                return;
+            }
+        }
+        // The commands must succeed again after the faults.
+        self.state().nodes.values_mut().for_each(|node| node.readiness.has_answered = false);
+    }
+
+    /// Returns a node that fails its test, and the complaint.
+    pub(super) async fn first_unready(
+        &self,
+        is_exempt: impl Fn(Member) -> bool,
+    ) -> Option<(Member, String)> {
+        for member in Member::all(self.plan.members).filter(|it| !is_exempt(*it)) {
+            if let Some(problem) = self.unready(member).await {
+                return Some((member, format!("{member} is not ready: {problem}")));
+            }
+        }
+        None
+    }
+
+    async fn unready(&self, member: Member) -> Option<String> {
+        let (test, host) = (self.readiness(member)?, Host::Member(member));
+        let Progress { has_printed, has_answered } = self.state().node(member).readiness;
+        if let Some(port) = test.port.filter(|port| !self.world.is_listening(host, *port)) {
+            return Some(format!("no other host can connect to its port {port}"));
+        }
+        if let Some(line) = test.line.as_ref().filter(|_| !has_printed) {
+            return Some(format!("it has not printed {:?}", quote(line)));
+        }
+        let program = test.program.as_ref().filter(|_| !has_answered)?;
+        let (starts, deadline_ns) =
+            (self.state().node(member).starts, self.world.now_ns() + self.plan.traffic.deadline_ns);
+        let result = self.run_helper(TESTER, command(program, host), deadline_ns).await;
+        self.world.kill(TESTER);
+        if let Err(reason) = result.unwrap_or_else(|| Err(TIMED_OUT.to_owned())) {
+            self.until(self.world.now_ns() + RETRY_NS, |_| false).await;
+            return Some(format!("its test {}", quote(&reason)));
+        }
+        let mut state = self.state();
+        let node = state.node(member);
+        node.readiness.has_answered = node.starts == starts;
+        None
+    }
+}

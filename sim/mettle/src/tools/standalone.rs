@@ -1,0 +1,134 @@
+//! The command `mettle`. It is the test program of every system file, and the file's path stands in for a test's name.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use mettle_reports::program::{self, Program};
+use mettle_reports::verdict::Status;
+use mettle_scenarios::file::read_text;
+
+use super::arguments::{Arguments, standalone_grammar};
+use super::command::{self, explain, finish};
+use super::failure::describe;
+use super::runner::{Plans, Runner};
+use super::{Problem, Summary, Test, child, say};
+use crate::job::CHILD;
+use crate::report::{TOOL, commands};
+use crate::rules::Rules;
+use crate::{scenario, system_file};
+
+/// The main function of `mettle`. Returns its exit code.
+#[doc(hidden)]
+pub fn mettle_command() -> u8 {
+    TOOL.get_or_init(|| "mettle");
+    let words: Vec<OsString> = std::env::args_os().skip(1).collect();
+    if let (Some(arguments), Some(file)) = (program::arguments(), words.first()) {
+        return as_test_program(file.as_ref(), &words, arguments);
+    }
+    let arguments = match Arguments::parse(standalone_grammar(), words.clone()) {
+        Ok(arguments) => arguments,
+        Err(error) => return explain(&error),
+    };
+    if ["run", "sweep"].contains(&&*arguments.verb) {
+        return finish(test_file(&arguments));
+    }
+    let report = arguments.report();
+    match recorded_file(&report) {
+        Ok(Some(file)) => finish(of_report(&file, &report).and_then(|it| it.carry_out(&arguments))),
+        // A Rust test has made the report.
+        Ok(None) => command::cargo_mettle(),
+        Err(reason) => finish(Err(Problem::Error(reason))),
+    }
+}
+
+/// Serves the ways in which [`Program`] starts a test: as the child of a run, or for `cargo mettle`.
+#[allow(clippy::print_stdout, reason = "command-line output")]
+fn as_test_program(file: &Path, words: &[OsString], arguments: Vec<OsString>) -> u8 {
+    if words.iter().any(|word| word == "--list") {
+        println!("{}", file.display());
+        return 0;
+    }
+    if arguments[0] == CHILD {
+        child(|job| system_file::load(file, job.rules.settings.clone().unwrap_or_default()));
+    }
+    let report = arguments.iter().map(PathBuf::from).find(|it| it.join(program::FILE).is_file());
+    command::main(of_report(file, &report.unwrap_or_default()), arguments)
+}
+
+/// Returns the system file of a report, if it has one.
+fn recorded_file(report: &Path) -> Result<Option<PathBuf>, String> {
+    let path = report.join(program::FILE);
+    let text = read_text(&path).map_err(|error| {
+        format!("{} is not a report: {}: {error}", report.display(), program::FILE)
+    })?;
+    let program: Program =
+        serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))?;
+    Ok(Rules::of_report(report)?.and_then(|rules| rules.settings).map(|_| program.test.into()))
+}
+
+fn of_report(file: &Path, report: &Path) -> Result<Runner, Problem> {
+    let settings =
+        Rules::of_report(report).map_err(Problem::Error)?.and_then(|rules| rules.settings);
+    runner(file, load(file, settings.unwrap_or_default())?, None)
+}
+
+fn load(file: &Path, settings: BTreeMap<String, String>) -> Result<Test, Problem> {
+    system_file::load(file, settings).map_err(Problem::Error)
+}
+
+fn runner(file: &Path, test: Test, reports: Option<PathBuf>) -> Result<Runner, Problem> {
+    let (path, directory) = (
+        std::env::current_exe().map_err(Problem::error)?,
+        std::env::current_dir().map_err(Problem::error)?,
+    );
+    let absolute = directory.join(file).into_os_string().into_string();
+    let absolute =
+        absolute.map_err(|path| Problem::Error(format!("{} is not UTF-8", path.display())))?;
+    let name = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    let reports = reports.unwrap_or_else(|| Path::new("target/simulations").join(&name));
+    Runner::of(test, name, Program { path, test: absolute, directory }, reports)
+}
+
+/// Carries out `run` or `sweep`.
+fn test_file(arguments: &Arguments) -> Result<(String, Status), Problem> {
+    let file = arguments.report();
+    let mut test = load(&file, arguments.settings())?;
+    (test.saved_plan, test.known) = (arguments.get("plan"), arguments.get("known"));
+    let mut runner = runner(&file, test, arguments.get("report-dir"))?;
+    if arguments.verb == "run" {
+        return runner.run_once(arguments.get("seed"));
+    }
+    runner.test.search.shrink_for =
+        Duration::from_secs(arguments.get("shrink-seconds").unwrap_or_default());
+    runner.carry_out(arguments)
+}
+
+impl Runner {
+    /// Runs one seed, and writes its report even if it passes.
+    fn run_once(&self, seed: Option<u64>) -> Result<(String, Status), Problem> {
+        self.warn();
+        let own = if let Plans::Saved(plan) = &self.plans { plan.seed } else { 0 };
+        let seed = seed.unwrap_or(own);
+        let (name, plan) = self.plan(seed);
+        let report = self.directory.join(name);
+        let judged = self.report(plan, &report)?;
+        let Some(finding) = judged.verdict.findings.first() else {
+            let mut summary = Summary::new(
+                &self.name,
+                scenario::ignored_keys(&self.test.source).map_err(Problem::Error)?,
+            );
+            summary.add(&judged.verdict);
+            if summary.faults == 0 {
+                say("warning: no fault fired");
+            }
+            return Ok((
+                format!("{summary}\n  report   {}", report.join("index.html").display()),
+                Status::Pass,
+            ));
+        };
+        let text = describe(&judged, finding, &[("shrink", commands(&report).shrink)], &report);
+        Ok((format!("seed {seed} fails: {text}"), finding.verdict))
+    }
+}

@@ -1,0 +1,126 @@
+//! The command `mettle`, with shell scripts as servers and clients.
+
+use std::path::PathBuf;
+
+use crate::support::{PTRACE, assert_has};
+
+const HEAD: &str = "title = 't'\nwhy = 'w'\nconverge_within = '3s'\n";
+const IDLE: &str = "[[role]]\ncommand = ['sleep', '1000']\n";
+
+/// A directory with a system file.
+struct Project(PathBuf);
+
+impl Project {
+    /// `keys` precede the first table.
+    fn new(name: &str, keys: &str, tables: &[&str]) -> Project {
+        let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("system-files").join(name);
+        let _ = std::fs::remove_dir_all(&directory);
+        std::fs::create_dir_all(&directory).unwrap();
+        let text = format!("{HEAD}{keys}\n{}\n[traffic]\nduration = '1s'\n", tables.join("\n"));
+        std::fs::write(directory.join("s.toml"), text).unwrap();
+        Project(directory)
+    }
+
+    #[track_caller]
+    fn prints(&self, arguments: &str, code: i32, parts: &[&str]) {
+        let mut mettle = std::process::Command::new(env!("CARGO_BIN_EXE_mettle"));
+        let output = mettle.args(arguments.split(' ')).current_dir(&self.0).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert_has(&text, parts);
+    }
+
+    fn report(&self, file: &str) -> String {
+        std::fs::read_to_string(self.0.join(REPORT).join(file)).unwrap()
+    }
+}
+
+const REPORT: &str = "target/simulations/s/seed-0";
+
+/// Returns a table whose command is a shell script.
+fn shell(table: &str, script: &str) -> String {
+    format!("{table}\ncommand = ['sh', '-c', '''{script}''']\n")
+}
+
+/// Runs a system without faults.
+#[track_caller]
+fn run(name: &str, tables: &[&str], code: i32, parts: &[&str]) -> Project {
+    let project = Project::new(name, "faults = []", tables);
+    project.prints("run s.toml", code, parts);
+    project
+}
+
+/// Returns clients that answer each request with the rest of a JSON object.
+fn clients(rest: &str) -> String {
+    let script = format!(
+        r#"while IFS=:, read _ id verb _; do
+            [ $verb = '"connect"' ] && echo "{{\"id\":$id,\"ok\":null}}" || echo "{{\"id\":$id,"'{rest}}}'
+        done"#
+    );
+    shell("[clients]\ncount = 1", &script)
+}
+
+#[test(needs(PTRACE))]
+fn a_history_is_checked_and_its_failure_is_shrunk_and_replayed() {
+    let project = Project::new("history", "faults = []", &[IDLE, &clients(r#""ok":null"#)]);
+    project.prints("sweep s.toml --seeds 0..1", 1, &["seed 0 fails: linearizability", "shrunk"]);
+    project.prints(&format!("replay {REPORT}"), 1, &["linearizability"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_malformed_answer_is_quoted() {
+    run("unparsed", &[IDLE, &clients("oops")], 2, &["the client c1 printed `{", "oops}`"]);
+    run("mistyped", &[IDLE, &clients(r#""ok":"x""#)], 2, &["`get` must be a number, or null"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_script_passes_by_its_exit_code() {
+    for (phase, code) in [("setup", 1), ("traffic", 1), ("final", 1)] {
+        let script = shell(&format!("[[script]]\nphase = '{phase}'"), "echo oops; exit 3");
+        run(phase, &[IDLE, &script], code, &["exited with code 3", "oops"]);
+    }
+    run("passing", &[IDLE, &shell("[[script]]\nphase = 'final'", "true")], 0, &["1 run passed"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_node_that_cannot_start_or_is_never_ready_fails_with_its_output() {
+    run("exit", &[&shell("[[role]]", "echo oops; exit 1")], 1, &["code 1", "oops"]);
+    let silent = shell("[[role]]\nready.port = 80", "echo oops; sleep 99");
+    run("unready", &[&silent], 1, &["m1 is not ready", "port 80", "oops"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_false_assertion_fails_the_run() {
+    let asserting = |kind: &str| {
+        let line = format!(
+            r#"{{"antithesis_assert":{{"assert_type":"{kind}","message":"it holds","hit":true,"must_hit":true,"condition":false}}}}"#
+        );
+        shell("[[role]]", &format!("echo '{line}' >> $ANTITHESIS_SDK_LOCAL_OUTPUT; sleep 99"))
+    };
+    run("always", &[&asserting("always")], 1, &["\"it holds\" is false on m1"]);
+    run("sometimes", &[&asserting("sometimes")], 0, &["it holds"]);
+    run("unknown-kind", &[&asserting("x")], 2, &["m1 wrote a malformed assertion"]);
+}
+
+#[test(needs(PTRACE))]
+fn an_escape_leaves_the_log() {
+    let role = shell("[[role]]", "echo before; mkfifo pipe; unshare -n true; sleep 99");
+    let project = run("escape", &[&role], 2, &["mknod", "unshare"]);
+    assert_has(&project.report("log.txt"), &["before"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_power_loss_ends_every_process_and_keeps_the_initial_disk() {
+    let role = shell(
+        "[[role]]\nuser = 7\nfiles.'/data/seed' = '{name} {word}'\nready.line = 'up'",
+        "echo up $(cat seed) $(id -u) $(date +%F); (sleep 2; echo late) & sleep 1000",
+    );
+    let fault = "[[fault]]\nkind = 'power_loss'\ntarget = 'all'\nat = '500ms'\nfor = '100ms'";
+    let keys = "date = '2030-02-03'\nvariables.word = 'a'";
+    let project = Project::new("power", keys, &[&role, fault]);
+    project.prints("sweep s.toml --seeds 0..2 --twice", 0, &["2 runs passed"]);
+    project.prints("run s.toml --set word=b", 0, &["1 restart"]);
+    let log = project.report("log.txt");
+    assert_eq!(log.matches("up m1 b 7 2030-02-03").count(), 2, "{log}");
+    assert!(log.matches("late").count() < 2, "{log}");
+}
