@@ -90,10 +90,8 @@ fn signals_faults_and_panics_end_a_process_as_on_linux() {
 
 #[test(needs(PTRACE))]
 fn what_is_not_simulated_is_a_named_escape() {
-    for (name, call) in [("fork", "fork"), ("spawn", "fork"), ("inotify", "inotify_init1")] {
-        let escape = started(name).wait(HOST).unwrap_err().to_string();
-        assert!(escape.contains(&format!("{call} is not simulated")), "{escape}");
-    }
+    let escape = started("inotify").wait(HOST).unwrap_err().to_string();
+    assert!(escape.contains("inotify_init1 is not simulated"), "{escape}");
     let mut world = running("futex-wait");
     world.tasks[&HOST].process.signal(libc::SIGSTOP);
     assert!(world.wait(HOST).unwrap_err().reason.starts_with("SIGSTOP"));
@@ -104,7 +102,7 @@ fn a_bad_command_is_refused_with_its_cause() {
     let world = started("sleep");
     for (host, command, cause) in [
         (HOST, Command::new("/none"), "cannot run \"/none\""),
-        (HOST, command("sleep").file("/data/a", ""), "cannot provide \"/data/a\""),
+        (HOST, command("sleep").file("a", ""), "cannot provide \"a\""),
         (HOST, command("sleep").libraries("/none"), "cannot read /none"),
         (HOST, command("sleep"), "m1 must be booted"),
         (member(2), command("sleep"), "m2 must be booted"),

@@ -37,13 +37,12 @@ pub(crate) fn run(name: &str) {
         "sleep" => sleep(10 * SECOND),
         "lines" => print!("a\n\n{}", "b".repeat(20_000)),
         "temporary" => println!("{}", File::create_new("/tmp/a").is_ok()),
-        "spawn" => drop(std::process::Command::new("/none").status()),
         "overflow" => drop(std::thread::spawn(|| overflow(&[0; 1000])).join()),
+        _ if crate::linux::run(name) => {}
         // SAFETY: these end the process, or use only a static.
         _ => unsafe {
             let futex = |operation: i32| libc::syscall(libc::SYS_futex, &WORD, operation, 1, 0);
             match name {
-                "fork" => _ = libc::fork(),
                 "inotify" => _ = libc::inotify_init1(0),
                 "crash" => std::ptr::dangling_mut::<u8>().write_volatile(0),
                 "futex-wait" => _ = futex(libc::FUTEX_WAIT),
@@ -95,7 +94,7 @@ fn spin() {
 
 fn machine() {
     for path in [
-        "/etc/passwd",
+        "/etc/shadow",
         "/proc/self/maps",
         "/usr/lib/os-release",
         "/lib/../bin/sh",
