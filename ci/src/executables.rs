@@ -13,10 +13,11 @@ use crate::tools::{self, succeeds};
 use crate::upgrade;
 
 /// The scenario of each known bug, and a part of the reason of its failure on etcd 3.5.1.
-const BUGS: [(&str, &str); 16] = [
+const BUGS: [(&str, &str); 17] = [
     ("etcd/add-while-down", "member.admin_result"),
     ("etcd/cancelled-txn", "unexpected error during txn"),
     ("etcd/defrag-snapshot", "failed to recover v3 backend"),
+    ("etcd/negative-lease", "lease violation"),
     ("etcd/negative-watch", "watch.resumable"),
     ("etcd/rewound-watch", "watch.unique"),
     ("etcd/stored-snapshot", "tx closed"),
