@@ -37,11 +37,17 @@ const WIRE_FORMS: [&str; 6] = ["RangeStream", "omitted_zeros", "gzip", "json", "
 const UNANSWERED: &str = "unanswered";
 const REVISION_ERROR: &str = "revision_error";
 const COMPACTED_AT: &str = "compacted_at";
+const NEGATIVE_REVISION: &str = "negative_revision";
 
 /// Returns every tag that a request can have.
 pub(crate) fn all_tags() -> impl Iterator<Item = &'static str> {
     let sent = Op::ALL.into_iter().filter(|it| is_request(*it)).map(Op::name);
-    sent.chain(OPTIONS).chain(WIRE_FORMS).chain([UNANSWERED, REVISION_ERROR, COMPACTED_AT])
+    sent.chain(OPTIONS).chain(WIRE_FORMS).chain([
+        UNANSWERED,
+        REVISION_ERROR,
+        COMPACTED_AT,
+        NEGATIVE_REVISION,
+    ])
 }
 
 /// Returns whether a tag is an option or a wire form that most requests lack.
@@ -90,6 +96,10 @@ impl<'a> Requests<'a> {
             (
                 REVISION_ERROR,
                 matches!(&record.response, Some(Response::Error(it)) if it.message.contains("required revision")),
+            ),
+            (
+                NEGATIVE_REVISION,
+                matches!(&record.request, Request::WatchCreate(it) if it.start_revision < 0),
             ),
             (COMPACTED_AT, self.records.iter().any(compacts_there)),
         ];

@@ -27,7 +27,7 @@ impl Attempt<'_> {
                         revision = answer.header.map_or(0, |header| header.revision).max(revision);
                         break;
                     };
-                    format!("{member} still has a key attached to expired lease {:x}", left.lease)
+                    format!("{member} still has a key attached to expired lease {}", left.lease)
                 } else {
                     let error = called.error().unwrap_or_default();
                     format!("no read of all keys through {member} succeeded; last error: {error}")
