@@ -13,6 +13,8 @@ use crate::verdict::quoted_exit;
 
 /// The tags that are too common to identify a request.
 const COMMON: [&str; 3] = ["txn", "range_end", "serializable"];
+/// The checks that cover many independent guards. Their message names the guard, and so the cause.
+const BY_GUARD: [&str; 1] = ["operator.refused"];
 const READ: &str = "range";
 const STREAM: &str = "RangeStream";
 
@@ -76,6 +78,7 @@ impl fmt::Display for Signature {
 fn symptom(failure: &Failure) -> [String; 2] {
     // An exit says more about the cause than the unavailability that follows from it.
     let what = match (failure.anomaly(), quoted_exit(&failure.reason)) {
+        _ if BY_GUARD.contains(&failure.checker.as_str()) => failure.sentence.clone(),
         (Some(anomaly), Some(line)) => format!("{anomaly} after the exit `{line}`"),
         (anomaly, _) => anomaly.unwrap_or(&failure.sentence).to_owned(),
     };
