@@ -1,5 +1,7 @@
 //! Checks that, once the cluster has recovered, a watch stream to a healthy member closes only by client request.
 
+use std::collections::BTreeMap;
+
 use super::windows::Window;
 use super::{Run, STREAM, ServiceCheck, ServiceFinding};
 use crate::display;
@@ -8,8 +10,11 @@ use crate::history::{Request, Response};
 /// Checks every stream closure. A closure without a recorded error was initiated by the client.
 pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
     let mut check = ServiceCheck::new(STREAM);
+    let unanswered = unanswered(run);
     for record in run.records {
-        let Request::WatchEnd(_) = &record.request else { continue };
+        let Request::WatchEnd(end) = &record.request else { continue };
+        // A stream without any response has failed to open. As for a call, what counts is when that began.
+        let from_ns = unanswered.get(&end.stream).copied().unwrap_or(record.call_ns);
         let at = windows.partition_point(|window| window.to_ns < record.call_ns);
         let Some(window) = windows.get(at) else { continue };
         // Skip closures just before the window ends: they may be caused by the fault that ends it.
@@ -17,7 +22,7 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         // Skip closures early in any window but the first: the client may just have noticed an earlier fault.
         let after_ns = record.call_ns.saturating_sub(window.from_ns);
         let is_late = window.from_ns > 0 && after_ns < run.settings.silence_ns;
-        if !window.serves(run, record.member, record.call_ns, heard_ns)
+        if !window.serves(run, record.member, from_ns, heard_ns)
             || run.affects_stream(record.member, record.call_ns, record.call_ns)
             || is_late
         {
@@ -42,4 +47,21 @@ pub(super) fn check(run: &Run<'_>, windows: &[Window]) -> ServiceCheck {
         });
     }
     check
+}
+
+/// Returns when each stream that received no response sent its first request (ns).
+fn unanswered(run: &Run<'_>) -> BTreeMap<u64, u64> {
+    let mut streams = BTreeMap::new();
+    for record in run.records {
+        if let Request::WatchCreate(create) = &record.request {
+            let first_ns = streams.entry(create.stream).or_insert(record.call_ns);
+            *first_ns = record.call_ns.min(*first_ns);
+        }
+    }
+    for record in run.records {
+        if let Request::WatchResponse(response) = &record.request {
+            streams.remove(&response.stream);
+        }
+    }
+    streams
 }

@@ -97,3 +97,23 @@ fn a_write_may_wait_longer_just_after_a_healing() {
     assert_eq!(healed(29_900), [""; 0]);
     assert_eq!(healed(25_000), [PENDING]);
 }
+
+#[test]
+fn a_stream_that_never_answered_counts_from_its_first_request() {
+    // The stream closes long after the fault. It was opened during the fault, or after the recovery.
+    let broken = |opened_ms: u64, is_answered: bool| {
+        let mut run = healthy_run();
+        run.fault("kill of m3", &[3], &[], 30_000..31_000);
+        let (id, at_ns) = (run.records.len() as u64, opened_ms * MS);
+        let stream = id + 1 + u64::from(is_answered);
+        let create = crate::history::WatchCreateRequest { stream, ..Default::default() };
+        run.records.push(Record::sent(id, 9, 3, at_ns, Request::WatchCreate(create)));
+        let on = OnStream { id: id + 1, process: 9, member: 3, at_ns, stream };
+        let created = crate::history::WatchResponse { created: true, ..Default::default() };
+        run.records.extend(is_answered.then(|| Record::watch_response(on, created)));
+        run.stream_over(3, 45_000, Some("connection reset"));
+        run.broken().contains(&STREAM)
+    };
+    assert!(!broken(30_500, false));
+    assert!(broken(30_500, true) && broken(44_000, false));
+}
