@@ -86,7 +86,8 @@ impl Command {
         self
     }
 
-    /// Adds a read-only file, at an absolute path outside `/dev`. One in `/data` is copied to a disk that is empty.
+    /// Adds a file, at an absolute path outside `/dev`. One in `/data` is copied to a disk that is empty. One in `/etc`
+    /// can be rewritten, and is restored at each start. Any other is read-only.
     pub fn file(mut self, path: &str, contents: impl Into<Bytes>) -> Command {
         self.supplies.files.insert(path.to_owned(), contents.into());
         self

@@ -96,7 +96,7 @@ impl Machines {
         let loader = Loader(&view);
         let mut sys = self.kernel.enter(main, &loader);
         sys.name_program(&path, program.args.iter().map(|it| it.as_encoded_bytes()));
-        let guest = prepare_disk(&mut sys, &view).and_then(|()| {
+        let guest = prepare_files(&mut sys, &view).and_then(|()| {
             direct.map_or_else(
                 || start::load_inside(&mut sys, &path, &program, &view).map_err(cannot_run),
                 Ok,
@@ -120,7 +120,11 @@ impl Machines {
     }
 }
 
-fn prepare_disk(sys: &mut Sys, view: &View) -> io::Result<()> {
+fn prepare_files(sys: &mut Sys, view: &View) -> io::Result<()> {
+    let failed = |failure| {
+        io::Error::other(format!("cannot write the initial files: {}", start::describe(failure)))
+    };
+    sys.install_etc(view.initial_etc()).map_err(failed)?;
     if !sys.has_blank_disk() {
         return Ok(());
     }
@@ -128,9 +132,6 @@ fn prepare_disk(sys: &mut Sys, view: &View) -> io::Result<()> {
     if files.is_empty() && sys.user() == 0 {
         return Ok(());
     }
-    let failed = |failure| {
-        io::Error::other(format!("cannot write the initial disk: {}", start::describe(failure)))
-    };
     sys.install(files).map_err(failed)
 }
 

@@ -60,8 +60,8 @@ impl Command {
         self
     }
 
-    /// Adds a read-only file, at an absolute path outside `/dev`. One in `/data` is writable instead: it is copied to
-    /// the disk at the first start, and after a wipe.
+    /// Adds a file, at an absolute path outside `/dev`. It is read-only, except in `/etc`, where each start restores
+    /// it, and in `/data`: there it is copied to the disk at the first start, and after a wipe.
     pub fn file(mut self, path: &str, contents: impl Into<Vec<u8>>) -> Command {
         self.files.insert(path.to_owned(), contents.into());
         self

@@ -1,10 +1,12 @@
-//! Collects the files that a command supplies within `/data`.
+//! Collects the files that a command supplies within `/data` and `/etc`.
 
+use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use mettle_kernel::{DATA_DIR, InitialFile};
+use bytes::Bytes;
+use mettle_kernel::{DATA_DIR, ETC_DIR, InitialFile};
 
 use super::{View, within};
 use crate::files::unreadable;
@@ -19,7 +21,27 @@ struct Disk {
     bytes: u64,
 }
 
+fn files_in(directory: &str, files: &BTreeMap<String, Bytes>) -> impl Iterator<Item = InitialFile> {
+    files.iter().filter_map(move |(path, bytes)| {
+        let mode = if super::is_program(bytes) { 0o755 } else { 0o644 };
+        let path = within(path, directory)?.to_owned();
+        Some(InitialFile { path, mode, contents: Some(bytes.clone()) })
+    })
+}
+
+/// Returns whether a supplied file belongs in the writable `/etc`. An entry of `/etc` that holds a mount is read-only.
+pub(super) fn is_in_etc(path: &str, mounts: &BTreeMap<String, PathBuf>) -> bool {
+    let name = within(path, ETC_DIR).and_then(|rest| rest.split('/').next());
+    name.map(|name| format!("{ETC_DIR}/{name}")).is_some_and(|entry| {
+        !mounts.keys().any(|point| within(point, &entry).or(within(&entry, point)).is_some())
+    })
+}
+
 impl View {
+    pub(crate) fn initial_etc(&self) -> Vec<InitialFile> {
+        files_in(ETC_DIR, &self.etc).collect()
+    }
+
     /// Returns the contents of the initial disk, parents first.
     pub(crate) fn initial_disk(&self) -> io::Result<Vec<InitialFile>> {
         let mut disk = Disk::default();
@@ -28,14 +50,7 @@ impl View {
                 self.copy(real, path.to_owned(), &mut disk)?;
             }
         }
-        disk.files.extend(self.files.iter().filter_map(|(path, bytes)| {
-            let mode = if super::is_program(bytes) { 0o755 } else { 0o644 };
-            Some(InitialFile {
-                path: within(path, DATA_DIR)?.to_owned(),
-                mode,
-                contents: Some(bytes.clone()),
-            })
-        }));
+        disk.files.extend(files_in(DATA_DIR, &self.files));
         Ok(disk.files)
     }
 

@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use mettle_kernel::{Contents, DATA_DIR, Outcome, Provided, Sink, errno, escape};
+use mettle_kernel::{Contents, DATA_DIR, ETC_DIR, Outcome, Provided, Sink, errno, escape};
 use mettle_world::host::Host;
 
 use crate::files::{UsedFiles, unreadable};
@@ -27,7 +27,7 @@ const LIBRARY_DIRECTORIES: [&str; 7] = [
     "/usr/local/lib",
 ];
 /// The directories that the kernel serves. A file may lie in one, but cannot replace it.
-const MOUNTED: [&str; 4] = [DATA_DIR, "/tmp", "/var/tmp", "/run"];
+const MOUNTED: [&str; 5] = [DATA_DIR, ETC_DIR, "/tmp", "/var/tmp", "/run"];
 /// Real directories whose contents differ between runs.
 const VOLATILE: [&str; 3] = ["/dev", "/proc", "/sys"];
 /// Maximum number of paths whose lookup is remembered.
@@ -48,6 +48,8 @@ type Found = (Provided, Option<PathBuf>);
 
 pub(crate) struct View {
     files: BTreeMap<String, Bytes>,
+    /// The kernel gets copies of these, which the process may change.
+    etc: BTreeMap<String, Bytes>,
     /// The real paths have no links.
     mounts: BTreeMap<String, PathBuf>,
     libraries: Vec<PathBuf>,
@@ -134,7 +136,8 @@ impl View {
         }
         // On a virtual machine with this device, AWS-LC seeds from the kernel. Its jitter source would trap for a second.
         files.insert("/dev/sysgenid".into(), Bytes::from_static(&[0; 4]));
-        Ok(View { files, mounts, libraries, assertions, used, found: RefCell::default() })
+        let (etc, files) = files.into_iter().partition(|it| initial::is_in_etc(&it.0, &mounts));
+        Ok(View { files, etc, mounts, libraries, assertions, used, found: RefCell::default() })
     }
 
     pub(crate) fn provide(&self, path: &str) -> Outcome<Provided> {

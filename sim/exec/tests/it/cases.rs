@@ -49,7 +49,8 @@ fn loops_on_memory_and_on_the_clock_end_repeatably() {
 #[test(needs(PTRACE))]
 fn a_process_has_its_own_descriptors_and_sees_only_libraries_of_the_real_machine() {
     let mut world = running("relay");
-    world.run(member(2), command("machine").env("A", "b").file("/opt/given", "text"));
+    let machine = command("machine").env("A", "b").file("/opt/given", "text");
+    world.run(member(2), machine.file("/etc/app/config", "old"));
     let files = world.machines.files().unwrap();
     let find = |part| files.iter().find(|it| it.path.to_string_lossy().contains(part)).unwrap();
     assert!(files.iter().any(|it| it.path == std::env::current_exe().unwrap()));

@@ -105,6 +105,10 @@ fn machine() {
     assert_eq!(std::env::vars().collect::<Vec<_>>(), [("A".into(), "b".into())]);
     assert_eq!(fs::read("/opt/given").unwrap(), b"text");
     assert_eq!(fs::write("/opt/given", "").unwrap_err().kind(), ErrorKind::ReadOnlyFilesystem);
+    assert_eq!(fs::read("/etc/app/config").unwrap(), b"old");
+    fs::write("/etc/app/config.tmp", "new").unwrap();
+    fs::rename("/etc/app/config.tmp", "/etc/app/config").unwrap();
+    assert_eq!(fs::read("/etc/app/config").unwrap(), b"new");
     let [first, second] = ["a", "b"].map(|name| File::create(name).unwrap());
     assert_eq!([first.as_raw_fd(), second.as_raw_fd()], [3, 4]);
     drop(first);

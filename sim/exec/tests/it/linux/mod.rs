@@ -1,5 +1,11 @@
 //! Differential tests of the calls that need a process of their own. Each guest runs on the real kernel and on the
 //! simulated one, and must print the same.
+#![allow(
+    clippy::cast_lossless,
+    clippy::cast_ptr_alignment,
+    clippy::wildcard_imports,
+    reason = "the guests are written as in C"
+)]
 
 /// Prints an expression with its value.
 macro_rules! show {
@@ -65,7 +71,9 @@ fn block(signals: &[i32]) -> libc::sigset_t {
     // SAFETY: zeroes are an empty set.
     unsafe {
         let mut set = std::mem::zeroed();
-        signals.iter().for_each(|it| _ = libc::sigaddset(&raw mut set, *it));
+        for signal in signals {
+            libc::sigaddset(&raw mut set, *signal);
+        }
         libc::sigprocmask(libc::SIG_BLOCK, &raw const set, std::ptr::null_mut());
         set
     }

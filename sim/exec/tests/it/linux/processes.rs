@@ -55,7 +55,8 @@ unsafe fn inherited() {
     let mut file = File::create_new("file").unwrap();
     let (fd, mut private) = (file.as_raw_fd(), 1);
     let lock = flock { l_type: F_WRLCK as i16, ..std::mem::zeroed() };
-    call!(fcntl(fd, F_SETLK, &lock), flock(fd, LOCK_EX), umask(0o27) & 0);
+    call!(fcntl(fd, F_SETLK, &lock), flock(fd, LOCK_EX));
+    umask(0o27);
     alarm(100);
     wait(fork(|| {
         file.write_all(b"child").unwrap();

@@ -1,9 +1,9 @@
-//! The files that a disk has before its first process starts.
+//! The files that a host has before its first process starts, on its disk and in `/etc`.
 
 use bytes::Bytes;
 use mettle_world::disk::{Caller, FileId, IoMode, Name, NewFile, Volume};
 
-use super::mount::DISK;
+use super::mount::{DISK, ETC_DIR};
 use crate::kernel::{Outcome, Sys, now_ns};
 
 /// A file or a directory of an initial disk.
@@ -40,13 +40,23 @@ impl Sys<'_> {
 
     /// Gives the disk to the caller's user, with durable copies of `files`. That takes no time, and meets no fault.
     pub fn install(&mut self, files: Vec<InitialFile>) -> Outcome<()> {
+        self.fill(DISK, files)
+    }
+
+    /// Replaces the contents of `/etc`, unless the test reads the real one.
+    pub fn install_etc(&mut self, files: Vec<InitialFile>) -> Outcome<()> {
+        let mount = self.layout().points.iter().position(|point| point == ETC_DIR);
+        mount.map_or(Ok(()), |mount| self.fill(mount, files))
+    }
+
+    fn fill(&mut self, mount: usize, files: Vec<InitialFile>) -> Outcome<()> {
         let (mut source, user) = (Volume::in_memory(self.streams), self.user());
         let caller =
             Caller { now_ns: now_ns(), incarnation: source.boot(now_ns()), mode: IoMode::Waiting };
         source.set_creator(self.credentials().effective());
         source.set_wall_clock(self.reading(true));
         files.into_iter().try_for_each(|file| add(&mut source, caller, file))?;
-        self.issue(DISK, |volume, caller| volume.install(caller.now_ns, &source, user));
+        self.issue(mount, |volume, caller| volume.install(caller.now_ns, &source, user));
         Ok(())
     }
 }

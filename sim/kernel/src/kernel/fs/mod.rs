@@ -39,7 +39,7 @@ use crate::raw::Call;
 pub use executable::Executable;
 pub use initial::InitialFile;
 pub(super) use mapping::real;
-pub use mount::DATA_DIR;
+pub use mount::{DATA_DIR, ETC_DIR};
 pub(super) use mount::{Mounts, Node};
 pub(super) use open::File;
 

@@ -15,6 +15,8 @@ use crate::outcome::Event;
 
 /// Where each machine's simulated disk is mounted. It is also the first working directory.
 pub const DATA_DIR: &str = disk::MOUNT_POINT;
+/// The configuration of an isolated host. It is in memory, because some programs rewrite theirs.
+pub const ETC_DIR: &str = "/etc";
 /// The number of the disk among the mounts. The others are in memory.
 pub(super) const DISK: usize = 0;
 /// The capacity of every file system, unless a fault lowers it.
@@ -49,7 +51,7 @@ pub(in crate::kernel) struct Mounts {
 
 impl Default for Mounts {
     fn default() -> Mounts {
-        let (isolated, shared) = (Layout::isolated(&[]), Layout::new(&[], None, &[]));
+        let (isolated, shared) = (Layout::isolated(&[]), Layout::new(&[], &[], &[]));
         Mounts { isolated, shared, memory: BTreeMap::new(), unmeasured: BTreeMap::new() }
     }
 }
@@ -78,19 +80,19 @@ impl Mounts {
         // A project that is built in a temporary directory gets an escape for its own files, as any other does.
         let project = [std::env::current_dir(), std::env::current_exe()];
         let project: Vec<String> = project.iter().flatten().map(normal).collect();
-        self.shared = Layout::new(readable, Some(std::env::temp_dir()), &project);
+        self.shared = Layout::new(readable, &[std::env::temp_dir()], &project);
         self.isolated = Layout::isolated(readable);
     }
 }
 
 impl Layout {
     fn isolated(readable: &[PathBuf]) -> Layout {
-        Layout::new(readable, Some("/run".into()), &[])
+        Layout::new(readable, &["/run".into(), ETC_DIR.into()], &[])
     }
 
-    fn new(readable: &[PathBuf], temp_dir: Option<PathBuf>, project: &[String]) -> Layout {
+    fn new(readable: &[PathBuf], in_memory: &[PathBuf], project: &[String]) -> Layout {
         let readable: Vec<String> = readable.iter().map(normal).collect();
-        let temporary = TEMPORARY.into_iter().map(PathBuf::from).chain(temp_dir);
+        let temporary = TEMPORARY.into_iter().map(PathBuf::from).chain(in_memory.iter().cloned());
         let mut points: Vec<String> = temporary.filter(|it| it.is_absolute()).map(normal).collect();
         points.retain(|point| !readable.iter().any(|it| within(point, it).is_some()));
         // The real machine's TMPDIR must not cover any part of the disk.

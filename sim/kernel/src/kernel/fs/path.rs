@@ -212,7 +212,12 @@ impl Sys<'_> {
             } else if pending.is_empty() {
                 if let Some(Place::Outside(path)) = &found {
                     match self.outside(path) {
-                        Err(Failure::Errno(libc::ENOENT)) if self.is_isolated() => found = None,
+                        Err(Failure::Errno(libc::ENOENT)) if self.is_isolated() => {
+                            if self.stat(&parent).is_ok_and(|it| it.kind != libc::S_IFDIR) {
+                                return errno(libc::ENOTDIR);
+                            }
+                            found = None;
+                        }
                         outcome => _ = outcome?,
                     }
                 }
