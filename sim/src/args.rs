@@ -338,7 +338,7 @@ pub(crate) struct PlantedArgs {
     /// Shrink each bug's first failing run, for at most two minutes
     #[arg(long, requires = "starts")]
     pub(crate) shrink: bool,
-    /// Write the table to docs/reference/track-manifest.md, and save the shrunk plans
+    /// Write the table to docs/reference/track-record.md, and save the shrunk plans
     #[arg(long, requires = "starts", conflicts_with = "scenario")]
     pub(crate) record: bool,
     /// Run the saved plans instead: each must fail with its bug and pass without it

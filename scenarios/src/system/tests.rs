@@ -1,3 +1,5 @@
+//! Tests the reader of system files, and its messages.
+
 use super::*;
 
 const ROLE: &str = "[[role]]\ncommand = ['server']\n";

@@ -1,80 +1,12 @@
-//! Turns a system file into a test.
+//! What a run needs from a system file: its commands, and messages in its terms.
 
-use std::collections::BTreeMap;
-use std::panic::Location;
-use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
-
-use mettle_scenarios::file::read_text;
-use mettle_scenarios::system::{self as file, Program, SystemFile, WAIVERS, fill};
+use mettle_scenarios::system::{Program, WAIVERS, fill};
 use mettle_world::host::Host;
 
-use crate::models::{log::Log, map::Map, register::Register};
-use crate::rules::{NO_ERROR, NO_ESCAPE, NO_EXIT, NO_HANG, NO_PANIC};
-use crate::scenario::Source;
-use crate::script::{Main, Phase, Script};
-use crate::system::{NewClient, NoModel, Shape, System, Workload, workload};
-use crate::tools::Test;
-use crate::{Command, FileSystem, Role};
+use crate::Command;
 
-/// Reads a system file. `settings` replace the values of its variables.
-pub(crate) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Test, String> {
-    let text =
-        read_text(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    let file = SystemFile::parse(path, &text, &settings).map_err(|error| error.to_string())?;
-    let model: &dyn Workload = match file.clients.as_ref().map(|it| it.model) {
-        None => &NoModel,
-        Some("register") => workload::<Register>(),
-        Some("log") => workload::<Log>(),
-        Some(_) => workload::<Map>(),
-    };
-    let (roles, clients) =
-        (file.roles.into_iter().map(role).collect(), file.clients.as_ref().map(|it| it.count));
-    let client = file.clients.map(|it| NewClient::Program(it.into()));
-    let mut system = System::new(Shape::Cluster { roles, client }, model, clients);
-    system.scripts = file.scripts.into_iter().map(script).collect();
-    system.probes = file.probes.into_iter().map(|name| &*name.leak()).collect();
-
-    let rules = &mut system.rules;
-    let checks = [
-        ("errors", NO_ERROR),
-        ("escapes", NO_ESCAPE),
-        ("exits", NO_EXIT),
-        ("hangs", NO_HANG),
-        ("panics", NO_PANIC),
-    ];
-    let allows = |word: &str| file.allowed.iter().any(|it| it == word);
-    rules.waived.extend(checks.into_iter().filter(|it| allows(it.0)).map(|it| it.1.to_owned()));
-    rules.allows_standbys = allows("standbys");
-    rules.recovery_ns = file.recovery_ns.unwrap_or(rules.recovery_ns);
-    rules.stop_ns = file.stop_ns.unwrap_or(rules.stop_ns);
-    (rules.start_date, rules.settings) = (file.date, Some(settings));
-
-    let mut test = Test::new(system, Location::caller());
-    test.source =
-        Source::SystemFile(path.display().to_string(), file.faults.map(|it| it.join(", ")));
-    test.file_system = Some(if file.is_posix { FileSystem::Posix } else { FileSystem::Journalled });
-    Ok(test)
-}
-
-fn role(file::Role { name, nodes, joins_after_ns, program, ready, .. }: file::Role) -> Role {
-    let role =
-        Role::command(name.leak(), nodes, move |node| command(&program, Host::Member(node.member)));
-    Role { ready: ready.map(Arc::new), ..role.joins_after(Duration::from_nanos(joins_after_ns)) }
-}
-
-fn script(file::Script { phase, name, place, program, .. }: file::Script) -> Script {
-    let phase = match phase {
-        "setup" => Phase::Setup,
-        "traffic" => Phase::Traffic,
-        _ => Phase::Final,
-    };
-    Script { phase, name, site: place, main: Main::Program(program.into()) }
-}
-
-/// Describes a run of a program, whose placeholders stand for `host`.
-pub(crate) fn command(program: &Program, host: Host) -> Command {
+/// Replaces the placeholders that stand for `host`.
+pub(crate) fn on_host(text: &str, host: Host) -> String {
     let value = |name: &str| match (name, host) {
         ("id", Host::Member(member)) => Some(member.number().to_string()),
         ("id", Host::Client(client)) => Some(client.get().to_string()),
@@ -82,7 +14,12 @@ pub(crate) fn command(program: &Program, host: Host) -> Command {
         ("ip", _) => Some(host.ip().to_string()),
         _ => None,
     };
-    let fill = |text: &String| fill(text, value);
+    fill(text, value)
+}
+
+/// Describes a run of a program, whose placeholders stand for `host`.
+pub(crate) fn command(program: &Program, host: Host) -> Command {
+    let fill = |text: &String| on_host(text, host);
     let mut command =
         Command::inside(&fill(&program.command[0])).args(program.command[1..].iter().map(fill));
     command = program.env.iter().fold(command, |it, (name, value)| it.env(name, fill(value)));

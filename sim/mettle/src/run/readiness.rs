@@ -10,7 +10,7 @@ use super::{Run, State};
 use crate::history::quote;
 use crate::rules::{SETUP, violation};
 use crate::system::TIMED_OUT;
-use crate::system_file::command;
+use crate::system_file::{command, on_host};
 
 /// The interval at which the nodes are tested, and the further pause after a command has failed (ns).
 const POLL_NS: u64 = SECOND / 20;
@@ -32,7 +32,8 @@ impl Run {
 
     pub(super) fn note_ready_line(&self, state: &mut State, member: Member, text: &str) {
         if let Some(line) = self.readiness(member).and_then(|it| it.line.as_ref()) {
-            state.node(member).readiness.has_printed |= text.contains(line);
+            state.node(member).readiness.has_printed |=
+                text.contains(&on_host(line, Host::Member(member)));
         }
     }
 
@@ -81,7 +82,7 @@ impl Run {
             return Some(format!("no other host can connect to its port {port}"));
         }
         if let Some(line) = test.line.as_ref().filter(|_| !has_printed) {
-            return Some(format!("it has not printed {:?}", quote(line)));
+            return Some(format!("it has not printed {:?}", quote(&on_host(line, host))));
         }
         let program = test.program.as_ref().filter(|_| !has_answered)?;
         let (starts, deadline_ns) =

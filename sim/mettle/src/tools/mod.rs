@@ -20,6 +20,7 @@ mod command;
 mod divergence;
 mod export;
 mod failure;
+mod from_file;
 mod groups;
 mod profile;
 mod runner;

@@ -13,11 +13,11 @@ use super::arguments::{Arguments, standalone_grammar};
 use super::command::{self, explain, finish};
 use super::failure::describe;
 use super::runner::{Plans, Runner};
-use super::{Problem, Summary, Test, child, say};
+use super::{Problem, Summary, Test, child, from_file, say};
 use crate::job::CHILD;
 use crate::report::{TOOL, commands};
 use crate::rules::Rules;
-use crate::{scenario, system_file};
+use crate::scenario;
 
 /// The main function of `mettle`. Returns its exit code.
 #[doc(hidden)]
@@ -51,7 +51,7 @@ fn as_test_program(file: &Path, words: &[OsString], arguments: Vec<OsString>) ->
         return 0;
     }
     if arguments[0] == CHILD {
-        child(|job| system_file::load(file, job.rules.settings.clone().unwrap_or_default()));
+        child(|job| from_file::load(file, job.rules.settings.clone().unwrap_or_default()));
     }
     let report = arguments.iter().map(PathBuf::from).find(|it| it.join(program::FILE).is_file());
     command::main(of_report(file, &report.unwrap_or_default()), arguments)
@@ -75,7 +75,7 @@ fn of_report(file: &Path, report: &Path) -> Result<Runner, Problem> {
 }
 
 fn load(file: &Path, settings: BTreeMap<String, String>) -> Result<Test, Problem> {
-    system_file::load(file, settings).map_err(Problem::Error)
+    from_file::load(file, settings).map_err(Problem::Error)
 }
 
 fn runner(file: &Path, test: Test, reports: Option<PathBuf>) -> Result<Runner, Problem> {

@@ -63,7 +63,10 @@ fn a_hang_shows_its_stack() {
 #[allow(unsafe_code, reason = "the standard library has no such call")]
 fn an_escape_shows_its_stack() {
     // SAFETY: the call takes no pointer.
-    error(isolated(|| _ = unsafe { libc::alarm(1) }), &["alarm is not simulated", CULPRIT]);
+    error(
+        isolated(|| _ = unsafe { libc::inotify_init() }),
+        &["file notifications are not simulated", CULPRIT],
+    );
 }
 
 #[test(needs(PTRACE), slow)]

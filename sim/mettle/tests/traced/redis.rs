@@ -51,7 +51,7 @@ fn redis(appendfsync: &'static str) -> Sim {
     let command = move |_| {
         Command::new("redis-server")
             .args(["--appendonly", "yes", "--appendfsync", appendfsync, "--protected-mode", "no"])
-            // Snapshots and rewrites would fork.
+            // `sim/examples/systems/redis.toml` covers snapshots.
             .args(["--save", "", "--auto-aof-rewrite-percentage", "0"])
     };
     Sim::commands(1, command)

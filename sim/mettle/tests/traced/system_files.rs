@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use crate::support::{PTRACE, assert_has};
 
-const HEAD: &str = "title = 't'\nwhy = 'w'\nconverge_within = '3s'\n";
+const HEAD: &str = "title = 't'\nwhy = 'w'\ncluster.converge_within = '3s'\n";
 const IDLE: &str = "[[role]]\ncommand = ['sleep', '1000']\n";
 
 /// A directory with a system file.
@@ -69,8 +69,8 @@ fn a_history_is_checked_and_its_failure_is_shrunk_and_replayed() {
 
 #[test(needs(PTRACE))]
 fn a_malformed_answer_is_quoted() {
-    run("unparsed", &[IDLE, &clients("oops")], 2, &["the client c1 printed `{", "oops}`"]);
-    run("mistyped", &[IDLE, &clients(r#""ok":"x""#)], 2, &["`get` must be a number, or null"]);
+    run("unparsed", &[IDLE, &clients("oops")], 4, &["the client c1 printed `{", "oops}`"]);
+    run("mistyped", &[IDLE, &clients(r#""ok":"x""#)], 4, &["`get` must be a number, or null"]);
 }
 
 #[test(needs(PTRACE))]
@@ -98,21 +98,22 @@ fn a_false_assertion_fails_the_run() {
         shell("[[role]]", &format!("echo '{line}' >> $ANTITHESIS_SDK_LOCAL_OUTPUT; sleep 99"))
     };
     run("always", &[&asserting("always")], 1, &["\"it holds\" is false on m1"]);
-    run("sometimes", &[&asserting("sometimes")], 0, &["it holds"]);
-    run("unknown-kind", &[&asserting("x")], 2, &["m1 wrote a malformed assertion"]);
+    let script = shell("[[script]]\nphase = 'final'", "true");
+    run("sometimes", &[&asserting("sometimes"), &script], 0, &["it holds"]);
+    run("unknown-kind", &[&asserting("x")], 4, &["m1 wrote a malformed assertion"]);
 }
 
 #[test(needs(PTRACE))]
 fn an_escape_leaves_the_log() {
     let role = shell("[[role]]", "echo before; mkfifo pipe; unshare -n true; sleep 99");
-    let project = run("escape", &[&role], 2, &["mknod", "unshare"]);
+    let project = run("escape", &[&role], 4, &["mknod", "unshare"]);
     assert_has(&project.report("log.txt"), &["before"]);
 }
 
 #[test(needs(PTRACE))]
 fn a_power_loss_ends_every_process_and_keeps_the_initial_disk() {
     let role = shell(
-        "[[role]]\nuser = 7\nfiles.'/data/seed' = '{name} {word}'\nready.line = 'up'",
+        "[[role]]\nuser = 7\nfiles.'/data/seed' = '{name} {word}'\nready.line = 'up {name}'",
         "echo up $(cat seed) $(id -u) $(date +%F); (sleep 2; echo late) & sleep 1000",
     );
     let fault = "[[fault]]\nkind = 'power_loss'\ntarget = 'all'\nat = '500ms'\nfor = '100ms'";
