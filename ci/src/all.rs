@@ -7,8 +7,8 @@ use anstream::eprintln;
 use clap::ValueEnum;
 
 use crate::{
-    api, cargo, determinism, executables, fresh_seeds, install, manual, python, released_plans,
-    tidy, tools, upgrade,
+    api, cargo, determinism, dist, executables, fresh_seeds, install, manual, python,
+    released_plans, systems, tidy, tools, upgrade,
 };
 
 /// A part of `cargo ci all`. The parts run in the order declared here.
@@ -52,8 +52,12 @@ pub(crate) enum Part {
     Executables,
     /// The crates that use the simulator as a library
     Example,
+    /// Redis, PostgreSQL, NATS and ZooKeeper, each with a safe and an unsafe setting
+    Systems,
     /// The binaries install from git and from the packaged crates, and work in an empty directory
     Install,
+    /// The archive of `cargo ci dist` works in an empty directory, without Rust
+    Dist,
     /// The console examples of the manual
     Manual,
     /// The swarm (random-fault) scenarios, with new seeds
@@ -101,7 +105,9 @@ impl Part {
             Part::Search => group(search),
             Part::Executables => executables::check(root),
             Part::Example => cargo::example(root),
+            Part::Systems => systems::check(root),
             Part::Install => install::check(root),
+            Part::Dist => crate::reported(dist::check(root)),
             Part::Manual => manual::check(root),
             Part::Swarm => fresh_seeds::sweep(root, fresh_seeds::FEW),
         }

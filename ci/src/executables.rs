@@ -74,11 +74,8 @@ fn sweep(root: &Path, scenario: &str, server: &Path, seeds: &str) -> Command {
 
 /// Fetches Debian unstable's etcd, with the packages of the external suites.
 fn current_etcd(root: &Path) -> Option<PathBuf> {
-    let work = target(root).join("suites");
-    let mut fetch = Command::new("python3");
-    fetch.args(["-B", "-c", "import fetch, pathlib, sys; fetch.unpack(pathlib.Path(sys.argv[1]))"]);
-    succeeds(fetch.arg(&work).current_dir(root.join("ci/suites")))
-        .then(|| work.join("root/usr/bin/etcd"))
+    tools::from_unstable(root, "unpack", &target(root).join("suites"), &[])
+        .map(|files| files.join("usr/bin/etcd"))
 }
 
 /// Runs the README's commands on `etcd`, because this machine's own package may have the fix.

@@ -1,7 +1,7 @@
-//! Tests the README's install commands, from git and from the packaged crates, and smoke-tests the binaries.
+//! Tests the manual's install commands, from git and from the packaged crates, and smoke-tests the binaries.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
-mod smoke_test;
+pub(crate) mod smoke_test;
 
 use std::ffi::OsString;
 use std::fmt::Write as _;
@@ -9,10 +9,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::cargo::{cargo, target};
-use crate::tools::succeeds;
+use crate::tools::run;
 
 /// The `RUSTFLAGS` in the simulator's install command.
-const SIMULATOR_FLAGS: &str = "--cfg madsim --cfg planted -C debug-assertions";
+const SIMULATOR_FLAGS: &str = "--cfg madsim --cfg planted";
 
 /// Each package that has a binary, with its `RUSTFLAGS`.
 const PACKAGES: [(&str, Option<&str>); 5] = [
@@ -40,7 +40,7 @@ fn both(root: &Path, scratch: &Path) -> Result<(), String> {
     let (git, packaged) = (scratch.join("git"), scratch.join("packaged"));
     let url = format!("file://{}", root.display());
     install(root, &git, |package| ["--locked", "--git", &url, package].map(Into::into).into())?;
-    smoke_test::run(&git)?;
+    smoke_test::run(&git, &[])?;
     let crates = unpack(root, &packaged)?;
     install(root, &packaged, |package| {
         let patch = packaged.join("patch.toml");
@@ -51,7 +51,7 @@ fn both(root: &Path, scratch: &Path) -> Result<(), String> {
             patch.into(),
         ]
     })?;
-    smoke_test::run(&packaged)
+    smoke_test::run(&packaged, &[])
 }
 
 /// Returns the directory name of an unpacked crate.
@@ -103,21 +103,18 @@ fn unpack(root: &Path, prefix: &Path) -> Result<PathBuf, String> {
     Ok(crates)
 }
 
-fn run(command: &mut Command) -> Result<(), String> {
-    succeeds(command).then_some(()).ok_or_else(|| "a command failed".to_owned())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_readme_has_the_install_lines_that_are_tested() {
-        let readme = std::fs::read_to_string(crate::workspace_root().join("README.md")).unwrap();
+    fn the_manual_has_the_install_lines_that_are_tested() {
+        let page =
+            std::fs::read_to_string(crate::workspace_root().join("docs/install.md")).unwrap();
         for (package, flags) in PACKAGES {
             let flags = flags.map_or_else(String::new, |flags| format!("RUSTFLAGS=\"{flags}\" "));
             let line = format!("\n{flags}cargo install --locked --git $REPO {package}");
-            assert!(readme.contains(&line), "{line}");
+            assert!(page.contains(&line), "{line}");
         }
     }
 }

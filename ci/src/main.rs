@@ -7,6 +7,7 @@ mod clients;
 mod compare;
 mod coverage;
 mod determinism;
+mod dist;
 mod edit_loop;
 mod executables;
 mod fresh_seeds;
@@ -16,9 +17,11 @@ mod manual;
 mod measured;
 mod mutants;
 mod nightly;
+mod picture;
 mod python;
 mod released_plans;
 mod releases;
+mod systems;
 mod tidy;
 mod tools;
 mod tune;
@@ -92,6 +95,10 @@ enum Action {
     Same,
     /// Build the simulator with profile-guided optimisation, for sweeps of many hours
     Tune,
+    /// Build the archive for x86-64 Linux, and its checksum, in target/dist
+    Dist,
+    /// Regenerate the README's picture of a report; needs Chromium on PATH
+    Picture,
     /// Run every check, or only the named parts
     All {
         /// The parts to run [default: all]
@@ -123,6 +130,8 @@ fn main() -> ExitCode {
         Action::Example => cargo::example(&root),
         Action::Same => determinism::same(&root),
         Action::Tune => reported(tune::run(&root)),
+        Action::Dist => reported(dist::build(&root).map(drop)),
+        Action::Picture => reported(picture::run(&root)),
         Action::All { parts } => all::run(&root, &parts),
     };
     if ok { ExitCode::SUCCESS } else { ExitCode::FAILURE }

@@ -33,6 +33,11 @@ pub(crate) fn succeeds(command: &mut Command) -> bool {
     true
 }
 
+/// Like [`succeeds`], for callers that stop at the first error.
+pub(crate) fn run(command: &mut Command) -> Result<(), String> {
+    succeeds(command).then_some(()).ok_or_else(|| "a command failed".to_owned())
+}
+
 /// Locates an LLVM tool, in the toolchain or else on `PATH`. Profiles can be read only by the compiler's LLVM version.
 pub(crate) fn llvm(root: &Path, name: &str) -> Result<PathBuf, String> {
     let printed = |program: &Path, args: &[&str]| {
@@ -62,6 +67,21 @@ pub(crate) fn pip_install(directory: &Path, packages: &[&str]) -> bool {
     let mut pip = Command::new("python3");
     pip.args(["-m", "pip", "install", "--quiet", "--upgrade", "--target"]).arg(directory);
     succeeds(pip.args(packages)) && std::fs::write(stamp, packages.join(" ")).is_ok()
+}
+
+/// Calls a function of `ci/suites/fetch.py` that unpacks packages of Debian unstable. Returns the root of their files.
+pub(crate) fn from_unstable(
+    root: &Path,
+    function: &str,
+    work: &Path,
+    args: &[&str],
+) -> Option<PathBuf> {
+    let call = format!(
+        "import fetch, pathlib, sys; fetch.{function}(pathlib.Path(sys.argv[1]), *sys.argv[2:])"
+    );
+    let mut fetch = Command::new("python3");
+    fetch.args(["-B", "-c", &call]).arg(work).args(args);
+    succeeds(fetch.current_dir(root.join("ci/suites"))).then(|| work.join("root"))
 }
 
 /// Runs `cargo deny`, except for the advisory check, which needs the network.

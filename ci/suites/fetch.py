@@ -19,11 +19,8 @@ def sources(work):
     return work / "root" / GO_SOURCES
 
 
-def unpack(work):
-    """Unpacks the packages into `work/root`, once. apt keeps its lists in `work/apt`, apart from the machine's."""
-    if (work / "root").is_dir():
-        return
-    apt = work / "apt"
+def download(apt, packages):
+    """Downloads packages into the folder `apt`, with lists apart from the machine's. Returns the command used."""
     for folder in ["lists/partial", "cache/archives/partial", "none"]:
         (apt / folder).mkdir(parents=True, exist_ok=True)
     (apt / "status").touch()
@@ -39,7 +36,26 @@ def unpack(work):
     }
     apt_get = ["apt-get", "-qq", *(f"-oDir::{name}={apt / place}" for name, place in places.items())]
     subprocess.run([*apt_get, "update"], check=True)
-    subprocess.run([*apt_get, "install", "--download-only", "--no-install-recommends", *PACKAGES], check=True)
+    subprocess.run([*apt_get, "install", "--download-only", "--no-install-recommends", *packages], check=True)
+    return apt_get
+
+
+def unpack_one(work, name):
+    """Unpacks one package into `work/root`, once, without its dependencies."""
+    if (work / "root").is_dir():
+        return
+    download(work / "apt", [name])
+    package = max((work / "apt/cache/archives").glob(f"{name}_*.deb"))
+    subprocess.run(["dpkg-deb", "--extract", package, work / "unpacking"], check=True)
+    (work / "unpacking").rename(work / "root")
+
+
+def unpack(work):
+    """Unpacks the packages into `work/root`, once."""
+    if (work / "root").is_dir():
+        return
+    apt = work / "apt"
+    apt_get = download(apt, PACKAGES)
     for package in sorted((apt / "cache/archives").glob("*.deb")):
         if package.name.startswith(("golang-", "etcd-")):
             subprocess.run(["dpkg-deb", "--extract", package, work / "unpacking"], check=True)

@@ -7,8 +7,11 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-/// Each command line, with its expected exit code and a string that its output must contain.
-const COMMANDS: [(&str, i32, &str); 11] = [
+/// A command line, with its expected exit code and a string that its output must contain.
+type Line<'a> = (&'a str, i32, &'a str);
+
+const COMMANDS: [Line<'static>; 12] = [
+    ("mettle --help", 0, "Usage: mettle <COMMAND>"),
     ("mettle-sim run faults/leader-partition --seed 7", 0, "PASS"),
     ("mettle-check target/reports/faults-leader-partition-7/history.ndjson", 0, ": legal"),
     ("mettle-sim --help", 0, "Usage: mettle-sim <COMMAND>"),
@@ -26,8 +29,8 @@ const COMMANDS: [(&str, i32, &str); 11] = [
     ("mettle-sim real smoke/basic-1 --seed 1", 0, "PASS"),
 ];
 
-/// Runs the binaries of `prefix/bin` in `prefix/empty`.
-pub(super) fn run(prefix: &Path) -> Result<(), String> {
+/// Runs the binaries of `prefix/bin` in `prefix/empty`, with the usual commands and `more`.
+pub(crate) fn run(prefix: &Path, more: &[Line<'_>]) -> Result<(), String> {
     let directory = prefix.join("empty");
     std::fs::create_dir(&directory).map_err(|cause| cause.to_string())?;
     let command = |line: &str| {
@@ -37,7 +40,7 @@ pub(super) fn run(prefix: &Path) -> Result<(), String> {
         command.stdin(Stdio::null());
         command
     };
-    for (line, code, text) in COMMANDS {
+    for &(line, code, text) in COMMANDS.iter().chain(more) {
         anstream::eprintln!("ci: {line}");
         let output = command(line).output().map_err(|cause| format!("{line}: {cause}"))?;
         let printed =

@@ -375,8 +375,8 @@ fn cfg_remedy() -> &'static str {
          remedy: unset RUSTFLAGS, then run `cargo sim …`"
     } else {
         "remedy: install it again with the flags, or use `cargo sim` in a checkout\n    \
-         RUSTFLAGS=\"--cfg madsim --cfg planted -C debug-assertions\" \
-         cargo install --force --locked --git REPOSITORY mettle-sim"
+         RUSTFLAGS=\"--cfg madsim --cfg planted\" \
+         cargo install --force --locked --git REPOSITORY mettle-sim --profile sim"
     }
 }
 

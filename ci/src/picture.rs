@@ -1,0 +1,32 @@
+//! `cargo ci picture`: regenerates the README's picture from a real report.
+
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use crate::cargo::{cargo, target};
+use crate::tools;
+
+const PICTURE: &str = "docs/report.png";
+/// A run that fails, as in the README.
+const RUN: &str = "--quiet sim run planted/ack-before-durable --seed 1 --plant R2 --report-dir";
+
+pub(crate) fn run(root: &Path) -> Result<(), String> {
+    let work = target(root).join("picture");
+    let _ = std::fs::remove_dir_all(&work);
+    let report = work.join("report");
+    let status = cargo(root).args(RUN.split(' ')).arg(&report).stdout(Stdio::null()).status();
+    if status.as_ref().ok().and_then(std::process::ExitStatus::code) != Some(1) {
+        return Err(format!("`cargo {RUN}` did not find its bug: {status:?}"));
+    }
+    let mut browser = Command::new("chromium");
+    browser.args(["--headless", "--disable-gpu", "--no-first-run", "--hide-scrollbars"]);
+    browser.args(["--disable-background-networking", "--disable-component-update"]);
+    browser.args(["--disable-sync", "--disable-quic", "--window-size=1366,900"]);
+    // Chromium refuses to use its sandbox as root.
+    let is_root = std::fs::metadata(&work).is_ok_and(|it| it.uid() == 0);
+    browser.args(is_root.then_some("--no-sandbox"));
+    browser.arg(format!("--user-data-dir={}", work.join("profile").display()));
+    browser.arg(format!("--screenshot={}", root.join(PICTURE).display()));
+    tools::run(browser.arg(report.join("index.html")))
+}
