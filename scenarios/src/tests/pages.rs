@@ -117,6 +117,19 @@ fn the_servers_table_of_planted_bugs_is_current() {
 }
 
 #[test]
+fn the_readme_counts_the_bugs_that_the_simulator_found() {
+    let table: Table = toml::from_str(include_str!("../regressions.toml")).unwrap();
+    let is_simulated = |it: &&Regression| {
+        let source = format!("{} {}", it.found_by, it.origin);
+        !source.contains("review") && !source.starts_with("real processes")
+    };
+    let claim =
+        format!("[{} bugs in `mettled`]", table.regression.iter().filter(is_simulated).count());
+    let readme = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md"));
+    assert!(readme.unwrap().contains(&claim), "{claim}");
+}
+
+#[test]
 fn the_page_of_regressions_is_current_and_has_every_plan() {
     let table: Table = toml::from_str(include_str!("../regressions.toml")).unwrap();
     let plans = Bug::with_retired().flat_map(Bug::saved_plans);

@@ -11,7 +11,7 @@ use super::workspace::Workspace;
 /// Exit code for a violated guarantee.
 const BROKEN: i32 = 1;
 /// Heading of the example in the README.
-const EXAMPLE: &str = "## Example: find, shrink and explain a bug";
+const EXAMPLE: &str = "## Test `mettled`";
 
 /// Checks that each command of the README's example prints what the README quotes. The nightly guide uses the same
 /// report directories, so its commands run afterwards in the same test.
