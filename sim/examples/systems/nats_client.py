@@ -17,7 +17,10 @@ async def perform(request: dict[str, Any]) -> int | None:
             if connection:
                 await connection.close()
             connection = await nats.connect(
-                node, allow_reconnect=False, max_reconnect_attempts=1, reconnect_time_wait=0
+                node,
+                allow_reconnect=False,
+                max_reconnect_attempts=1,
+                reconnect_time_wait=0,
             )
         case {"put": [key, value]}:
             await connection.jetstream(timeout=1).publish(f"kv.{key}", b"%d" % value)

@@ -123,10 +123,10 @@ fn an_unknown_call_that_bypasses_libc() {
             i64::from(std::process::id()),
             "a known raw call is simulated"
         );
-        raw(libc::SYS_getppid);
+        raw(libc::SYS_restart_syscall);
         Ok(())
     });
-    error(sim, &format!("getppid: system call {} is not simulated", libc::SYS_getppid));
+    error(sim, &format!("system call {} is not simulated", libc::SYS_restart_syscall));
 }
 
 #[test]

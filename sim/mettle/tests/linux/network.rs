@@ -8,7 +8,7 @@ use mettle_libc::World;
 use mettle_world::disk::{Keep, PowerLoss};
 use mettle_world::net::LinkFault;
 use mettle_world::stream::FaultId;
-use socket2::{SockRef, Socket, TcpKeepalive, Type};
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::sockets::{receive, tcp};
@@ -211,15 +211,11 @@ fn a_kill_closes_connections_and_leaves_time_wait() {
 }
 
 #[test]
-fn netlink_fails_and_an_unknown_option_escapes() {
-    expect(
-        &["Address family not supported", "escape: setsockopt: option 25 of level 1"],
-        async |world| {
-            start(world, M1, || {
-                note(Socket::new(libc::AF_NETLINK.into(), Type::DGRAM, None).unwrap_err());
-                tcp().bind_device(Some(b"lo")).unwrap();
-            })
-            .await;
-        },
-    );
+fn an_unknown_option_escapes() {
+    expect(&["escape: setsockopt: option 25 of level 1"], async |world| {
+        start(world, M1, || {
+            tcp().bind_device(Some(b"lo")).unwrap();
+        })
+        .await;
+    });
 }

@@ -60,7 +60,7 @@ fn clocks() {
     let (mut wall, mut time) = unsafe { std::mem::zeroed() };
     unsafe {
         libc::gettimeofday(&raw mut wall, null_mut());
-        libc::clock_gettime(libc::CLOCK_BOOTTIME, &raw mut time);
+        libc::clock_gettime(libc::CLOCK_MONOTONIC_RAW, &raw mut time);
         println!(
             "{} {} {} {}",
             libc::time(null_mut()),

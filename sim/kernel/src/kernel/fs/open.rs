@@ -161,7 +161,12 @@ impl Sys<'_> {
 
     fn open_outside(&mut self, path: &str, flags: i32, writes: bool) -> Outcome {
         let place = Place::Outside(path.to_owned());
-        let (outside, kind) = (self.outside(path)?, self.stat(&place)?.kind);
+        let outside = self.outside(path)?;
+        // A real file may not exist yet.
+        if writes && matches!(outside, Outside::Readable) {
+            return self.refuse_change(path);
+        }
+        let kind = self.stat(&place)?.kind;
         let contents = match outside {
             _ if writes && kind != libc::S_IFCHR => return self.refuse_change(path),
             _ if flags & O_DIRECTORY != 0 && kind != libc::S_IFDIR => return errno(libc::ENOTDIR),
