@@ -24,6 +24,7 @@ use crate::models::Crashes;
 use crate::rules::NO_ESCAPE;
 use crate::run::{self, Ended, State};
 use crate::system::System;
+use crate::system_file::with_keys;
 use crate::verdict::verdict;
 use crate::{crash, lead_up, rules, schedule, stacks};
 
@@ -127,6 +128,7 @@ fn require_verdict(
     for stale in ["verdict.json", "index.html"] {
         let _ = std::fs::remove_file(directory.join(stale));
     }
+    let problem = if job.rules.settings.is_some() { with_keys(&problem) } else { problem };
     let files = [
         ("error.txt", format!("{problem}\n")),
         ("plan.json", job.plan.print()),
@@ -237,6 +239,8 @@ impl Report<'_> {
         let verdict = &judged.verdict;
         let details = self.details(&state, &rows);
         write_program(directory, program)?;
+        // An earlier run of this seed may have ended without a verdict.
+        let _ = std::fs::remove_file(directory.join("error.txt"));
         let write = |name: &str, text: &str| std::fs::write(directory.join(name), text);
         let listing = |lines: &mut dyn Iterator<Item = String>| {
             lines.map(|it| printable(&it).into_owned() + "\n").collect::<String>()

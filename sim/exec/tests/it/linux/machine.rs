@@ -71,6 +71,11 @@ unsafe fn interfaces() {
     call!(ioctl(fd, SIOCGIFFLAGS, &mut request));
     request.ifr_name[..2].copy_from_slice(&b"lo".map(|it| it as c_char));
     call!(ioctl(fd, SIOCGIFFLAGS, &mut request), request.ifr_ifru.ifru_flags);
+    let (mut value, mut len) = (7, 4);
+    for (level, name) in [(SOL_IP, IP_FREEBIND), (SOL_SOCKET, SO_DONTROUTE)] {
+        call!(setsockopt(fd, level, name, (&raw const value).cast(), len));
+        call!(getsockopt(fd, level, name, (&raw mut value).cast(), &raw mut len), value);
+    }
 }
 
 unsafe fn sockets() {

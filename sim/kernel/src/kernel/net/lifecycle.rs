@@ -84,6 +84,9 @@ impl Sys<'_> {
         }
         let (address, family) = (read_address(socket.family, address)?, address[0].read::<u16>()?);
         if host_of(socket.owner.host, address)? != socket.owner.host {
+            if socket.given(libc::SOL_IP, libc::IP_FREEBIND).is_some() {
+                return escape("binding the address of another host is not simulated");
+            }
             return errno(libc::EADDRNOTAVAIL);
         }
         if socket.local.port() != 0

@@ -33,6 +33,47 @@ fn reset_value(option: (i32, i32)) -> Option<i32> {
     }
 }
 
+/// Returns whether an option is a flag that is off by default.
+fn is_unset_flag(option: (i32, i32)) -> bool {
+    use libc::{IP_BIND_ADDRESS_NO_PORT, IP_FREEBIND, IP_PKTINFO, IP_RECVTOS, IP_TRANSPARENT};
+    let flags: &[i32] = match option.0 {
+        SOL_SOCKET => &[
+            libc::SO_BROADCAST,
+            libc::SO_DEBUG,
+            libc::SO_DONTROUTE,
+            libc::SO_KEEPALIVE,
+            libc::SO_NO_CHECK,
+            libc::SO_OOBINLINE,
+            libc::SO_REUSEADDR,
+            libc::SO_REUSEPORT,
+        ],
+        SOL_TCP => &[libc::TCP_CORK, libc::TCP_NODELAY, libc::TCP_THIN_LINEAR_TIMEOUTS],
+        SOL_IP => &[IP_BIND_ADDRESS_NO_PORT, IP_FREEBIND, IP_PKTINFO, IP_RECVTOS, IP_TRANSPARENT],
+        SOL_IPV6 => &[
+            libc::IPV6_DONTFRAG,
+            libc::IPV6_FREEBIND,
+            libc::IPV6_RECVPKTINFO,
+            libc::IPV6_RECVTCLASS,
+            libc::IPV6_TRANSPARENT,
+            libc::IPV6_V6ONLY,
+        ],
+        _ => &[],
+    };
+    flags.contains(&option.1)
+}
+
+/// Returns the escape for an option that is not listed, with the header that gives its name.
+fn unknown<T>((level, name): (i32, i32)) -> Outcome<T> {
+    let header = match level {
+        SOL_SOCKET => " (see SO_* in asm-generic/socket.h)",
+        SOL_IP => " (see IP_* in linux/in.h)",
+        SOL_IPV6 => " (see IPV6_* in linux/in6.h)",
+        SOL_TCP => " (see TCP_* in linux/tcp.h)",
+        _ => "",
+    };
+    escape(format!("option {name} of level {level} is not simulated{header}"))
+}
+
 impl Socket {
     /// Returns the default and the possible values of an integer option.
     fn describe(&self, option: (i32, i32)) -> Outcome<(i32, Values)> {
@@ -54,23 +95,7 @@ impl Socket {
             (SOL_SOCKET, libc::SO_SNDBUF) => {
                 (if self.is_tcp() { SEND_BUFFER_BYTES } else { BUFFER_BYTES } as i32, Buffer(4608))
             }
-            (
-                SOL_SOCKET,
-                libc::SO_REUSEADDR
-                | libc::SO_REUSEPORT
-                | libc::SO_KEEPALIVE
-                | libc::SO_BROADCAST
-                | libc::SO_OOBINLINE,
-            )
-            | (SOL_TCP, libc::TCP_NODELAY | libc::TCP_CORK | libc::TCP_THIN_LINEAR_TIMEOUTS)
-            | (SOL_IP, libc::IP_PKTINFO | libc::IP_RECVTOS | libc::IP_BIND_ADDRESS_NO_PORT)
-            | (
-                SOL_IPV6,
-                libc::IPV6_V6ONLY
-                | libc::IPV6_RECVPKTINFO
-                | libc::IPV6_RECVTCLASS
-                | libc::IPV6_DONTFRAG,
-            ) => (0, Flag),
+            _ if is_unset_flag(option) => (0, Flag),
             (SOL_TCP, libc::TCP_QUICKACK)
             | (SOL_IP, libc::IP_MULTICAST_LOOP | libc::IP_MULTICAST_ALL)
             | (SOL_IPV6, libc::IPV6_MULTICAST_LOOP | libc::IPV6_MULTICAST_ALL) => (1, Flag),
@@ -100,11 +125,10 @@ impl Socket {
             }
             // As on an older kernel. Callers probe for these.
             (SOL_UDP, libc::UDP_SEGMENT | libc::UDP_GRO)
-            | (SOL_TCP, libc::TCP_FASTOPEN_CONNECT)
+            | (SOL_TCP, libc::TCP_FASTOPEN_CONNECT | libc::TCP_INQ)
+            | (SOL_SOCKET, libc::SO_ZEROCOPY)
             | (libc::SOL_NETLINK, _) => return errno(libc::ENOPROTOOPT),
-            (level, name) => {
-                return escape(format!("option {name} of level {level} is not simulated"));
-            }
+            _ => return unknown(option),
         })
     }
 
