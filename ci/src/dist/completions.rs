@@ -4,14 +4,15 @@ use std::path::Path;
 
 use clap::builder::PossibleValuesParser;
 use clap::{Arg, ArgAction, Command, ValueHint};
-use clap_complete::Shell;
+use clap_complete::{Generator as _, Shell};
 
 /// Writes `SHELL/FILE` in `directory`, for each shell.
 pub(super) fn write(program: &Path, directory: &Path) -> Result<(), String> {
     // Clap takes static names, so they and the help texts are leaked.
     let name = &*program.file_name().unwrap_or_default().to_string_lossy().into_owned().leak();
     let help = |words: &[&str]| {
-        let output = std::process::Command::new(program).args(words).arg("-h").output();
+        // The help shows the values of environment variables.
+        let output = std::process::Command::new(program).env_clear().args(words).arg("-h").output();
         let output = output.ok().filter(|it| it.status.success());
         let output = output.ok_or_else(|| format!("`{name} {} -h` failed", words.join(" ")))?;
         Ok(String::from_utf8_lossy(&output.stdout).into_owned())
@@ -20,10 +21,20 @@ pub(super) fn write(program: &Path, directory: &Path) -> Result<(), String> {
     for shell in [Shell::Bash, Shell::Fish, Shell::Zsh] {
         let directory = directory.join(shell.to_string());
         std::fs::create_dir_all(&directory)
-            .and_then(|()| clap_complete::generate_to(shell, &mut command, name, &directory))
+            .and_then(|()| {
+                std::fs::write(directory.join(shell.file_name(name)), script(shell, &mut command))
+            })
             .map_err(|cause| format!("{}: {cause}", directory.display()))?;
     }
     Ok(())
+}
+
+fn script(shell: Shell, command: &mut Command) -> String {
+    let (name, mut bytes) = (command.get_name().to_owned(), Vec::new());
+    clap_complete::generate(shell, command, &name, &mut bytes);
+    let script = String::from_utf8_lossy(&bytes);
+    // For bash, clap_complete 4.6 spells a hyphen of the program's name in two ways, which never match.
+    script.replace(&name.replace('-', "__subcmd__"), &name.replace('-', "__"))
 }
 
 /// Adds what the help of the subcommand `words` lists.
@@ -76,7 +87,8 @@ fn option(term: &'static str, about: String) -> Arg {
     let long = words().find_map(|word| word.strip_prefix("--"));
     let short = words().find_map(|word| word.strip_prefix('-')?.parse::<char>().ok());
     let values = about.split_once("[possible values: ").and_then(|(_, it)| it.split_once(']'));
-    let arg = long.into_iter().fold(Arg::new(term), Arg::long).short(short).help(about);
+    let arg = long.into_iter().fold(Arg::new(term), Arg::long).short(short);
+    let arg = arg.help(about.split(" [").next().unwrap_or_default());
     match values {
         // An optional value follows `=`, so the next word is not one.
         _ if !term.contains(" <") => arg.action(ArgAction::SetTrue),
@@ -88,6 +100,15 @@ fn option(term: &'static str, about: String) -> Arg {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn bash_completes_a_flag_of_a_program_with_a_hyphen() {
+        let run = Command::new("run").arg(Arg::new("seed").long("seed"));
+        let script = script(Shell::Bash, &mut Command::new("a-b").subcommand(run));
+        let ask = "COMP_WORDS=(a-b run --s) COMP_CWORD=2; _a__b a-b --s run; echo $COMPREPLY";
+        let output = std::process::Command::new("bash").arg("-c").arg(script + ask).output();
+        assert_eq!(output.unwrap().stdout, b"--seed\n");
+    }
 
     #[test]
     fn commands_flags_and_values_are_read_back_from_the_help() {

@@ -77,13 +77,11 @@ pub(crate) fn build(root: &Path) -> Result<PathBuf, String> {
 
 fn compile(root: &Path, package: &str, profile: &str) -> Result<(), String> {
     eprintln!("ci: building {package}");
-    let selection = ["--quiet", "--locked", "--profile", profile, "-p", package];
     let mut build = cargo(root);
-    build.arg("build").args(selection);
+    build.args(["build", "--quiet", "--locked", "--profile", profile, "-p", package]);
     if package == "mettle-sim" {
-        // In this profile, Cargo would not notice that an embedded scenario has changed.
-        run(cargo(root).arg("clean").args(selection))?;
-        build.args(["--config", SIMULATED_FLAGS]);
+        // The variable makes its build script embed the current scenarios.
+        build.args(["--config", SIMULATED_FLAGS]).env("METTLE_DIST", "1");
     }
     run(&mut build)
 }
