@@ -134,7 +134,8 @@ pub(super) fn standalone_grammar() -> Command {
     let of_reports = grammar()
         .get_subcommands()
         .filter(|it| it.get_name() != "sweep")
-        .cloned()
+        .zip(1..)
+        .map(|(command, place)| command.clone().display_order(place))
         .collect::<Vec<_>>();
     Command::new("mettle")
         .bin_name("mettle")
