@@ -9,13 +9,14 @@ use crate::tools;
 
 const PICTURE: &str = "docs/report.png";
 /// A run that fails, as in the README.
-const RUN: &str = "--quiet sim run planted/ack-before-durable --seed 1 --plant R2 --report-dir";
+const RUN: &str = "--quiet sim run planted/ack-before-durable --seed 1 --plant R2";
+const PAGE: &str = "target/reports/planted-ack-before-durable-1-R2/index.html";
 
 pub(crate) fn run(root: &Path) -> Result<(), String> {
     let work = target(root).join("picture");
     let _ = std::fs::remove_dir_all(&work);
-    let report = work.join("report");
-    let status = cargo(root).args(RUN.split(' ')).arg(&report).stdout(Stdio::null()).status();
+    std::fs::create_dir_all(&work).map_err(|cause| cause.to_string())?;
+    let status = cargo(root).args(RUN.split(' ')).stdout(Stdio::null()).status();
     if status.as_ref().ok().and_then(std::process::ExitStatus::code) != Some(1) {
         return Err(format!("`cargo {RUN}` did not find its bug: {status:?}"));
     }
@@ -28,5 +29,6 @@ pub(crate) fn run(root: &Path) -> Result<(), String> {
     browser.args(is_root.then_some("--no-sandbox"));
     browser.arg(format!("--user-data-dir={}", work.join("profile").display()));
     browser.arg(format!("--screenshot={}", root.join(PICTURE).display()));
-    tools::run(browser.arg(report.join("index.html")))
+    browser.arg(format!("file://{}#finding=linearizability", root.join(PAGE).display()));
+    tools::run(browser.stderr(Stdio::null()))
 }
