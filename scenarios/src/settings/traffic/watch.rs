@@ -23,7 +23,7 @@ settings! {
         chosen_id_permille: T::Number = chance(0),
         /// Chance in 1000 that a watcher accepts fragmented responses.
         fragment_permille: T::Number = chance(0),
-        /// Chance in 1000 that a watcher starts at a compacted revision.
+        /// Chance in 1000 that a watcher starts at a compacted or negative revision.
         stale_permille: T::Number = chance(0),
         /// Chance in 1000 that a client stops reading a stream for up to 5 s.
         slow_permille: T::Number = chance(0),

@@ -259,6 +259,18 @@ fn some_calls_have_short_deadlines_and_some_are_abandoned() {
 }
 
 #[test]
+fn some_stale_watchers_start_at_a_negative_revision() {
+    let negative = |stale_permille| {
+        let watch = WatchSettings { stale_permille, ..traffic().watch };
+        let mut watcher = Watcher::new(Streams::new(3), 1, &Traffic { watch, ..traffic() }, 3);
+        let plans = (0..200).map(|_| watcher.next_watch());
+        plans.filter(|it| it.start == Start::Now && it.request.start_revision < 0).count()
+    };
+    assert_eq!(negative(0), 0);
+    assert!((30..70).contains(&negative(1000)), "{}", negative(1000));
+}
+
+#[test]
 fn streams_have_several_watchers_of_which_few_want_the_same_id() {
     let watch = WatchSettings {
         on_a_stream: 8,

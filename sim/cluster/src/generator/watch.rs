@@ -88,7 +88,7 @@ pub struct Stop {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Start {
-    /// From the current revision (start revision 0).
+    /// At the request's own `start_revision`. If that is 0, from the current revision.
     #[default]
     Now,
     /// At the revision of the last known compaction, which is still watchable.
@@ -112,6 +112,8 @@ const LONGEST_STOP_NS: u64 = 5_000_000_000;
 const CHOSEN_IDS: u64 = 1000;
 /// Number of small watch ids that all watchers on a stream may choose, in order to provoke collisions.
 const SMALL_IDS: u64 = 3;
+/// One in this many stale watchers starts at a negative revision.
+const NEGATIVE_ONE_IN: u32 = 4;
 
 impl Start {
     fn draw(stream: &mut Stream) -> Start {
@@ -157,7 +159,7 @@ impl Watcher {
         // The remaining options use a separate random stream, so that they do not shift the draws above.
         let mut stream = self.streams.open("traffic-watch-beside", self.number, self.ordinal);
         self.choose(&mut stream, &mut request, 0);
-        start = self.perhaps_stale(&mut stream, start);
+        start = self.perhaps_stale(&mut stream, &mut request, start);
         let others = stream.below(self.traffic.watch.on_a_stream);
         let beside = (1..=others).map(|place| self.beside(&mut stream, place, listen_ns)).collect();
         let slow = stream.below(1000) < self.traffic.watch.slow_permille;
@@ -210,18 +212,30 @@ impl Watcher {
         request.fragment = stream.below(1000) < self.traffic.watch.fragment_permille;
     }
 
-    /// Occasionally replaces `start` with a compacted revision.
-    fn perhaps_stale(&self, stream: &mut Stream, start: Start) -> Start {
+    /// Occasionally replaces `start` with a revision that the server must refuse: a compacted or a negative one.
+    fn perhaps_stale(
+        &self,
+        stream: &mut Stream,
+        request: &mut WatchCreateRequest,
+        start: Start,
+    ) -> Start {
         let stale = stream.below(1000) < self.traffic.watch.stale_permille;
         let permille = stream.below(1000) as u32;
-        if stale { Start::Stale(permille) } else { start }
+        if !stale {
+            start
+        } else if permille.is_multiple_of(NEGATIVE_ONE_IN) {
+            request.start_revision = -1;
+            Start::Now
+        } else {
+            Start::Stale(permille)
+        }
     }
 
     fn beside(&self, stream: &mut Stream, place: u64, listen_ns: u64) -> ExtraWatcher {
         let mut request = self.request(stream);
         self.choose(stream, &mut request, place);
         let start = Start::draw(stream);
-        let start = self.perhaps_stale(stream, start);
+        let start = self.perhaps_stale(stream, &mut request, start);
         let at_once = stream.below(2) == 0;
         let later_ns = stream.below(listen_ns);
         let after_ns = if at_once { 0 } else { later_ns };
