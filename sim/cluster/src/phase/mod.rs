@@ -131,10 +131,14 @@ pub async fn converge(run: &RunContext, client: Client) -> Convergence {
             Convergence::NotOwed { reason }
         }
         Convergence::Missed { reason } => {
-            let given_up = run.cluster.exits().into_iter().filter(|exit| exit.last);
-            let exits = given_up
-                .map(|exit| format!("; m{} is permanently down: {}", exit.member, exit.reason));
-            Convergence::Missed { reason: reason + &exits.collect::<String>() }
+            let (exits, gone) = (run.cluster.exits(), run.cluster.gone());
+            let given_up = exits.iter().filter(|exit| exit.last).map(|exit| {
+                // The end of the faults restarts a member that had only reached its limit of restarts.
+                let is_gone = gone.iter().any(|it| u32::from(*it) == exit.member);
+                let state = if is_gone { "is permanently down" } else { "had kept exiting" };
+                format!("; m{} {state}: {}", exit.member, exit.reason)
+            });
+            Convergence::Missed { reason: reason + &given_up.collect::<String>() }
         }
         other => other,
     }
