@@ -67,7 +67,11 @@ fn command(verb: &'static str, about: &'static str) -> Command {
 /// `ci/api` compiles this file too, and compares the result with the releases.
 pub(super) fn grammar() -> Command {
     let check = option("check", "CHECK", "Take the failure of this check instead of the first");
-    let limit = option("max-seconds", "S", "Stop after this many seconds, with the result so far");
+    let limit = option(
+        "max-seconds",
+        "S",
+        "End the search after this many seconds, and report the result so far",
+    );
     let limited = [check.clone(), limit.value_parser(value_parser!(u64)).default_value("600")];
     let commands = [
         command(

@@ -1,5 +1,6 @@
 //! Shrinks a failed run with the search of `mettle-plans`, and writes the smallest run's report.
 
+use std::io::IsTerminal as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use mettle_sweep::{Limits, pool};
 use super::cause::signature;
 use super::failure::{describe, wanted};
 use super::runner::Runner;
-use super::{Failure, Problem};
+use super::{Failure, Problem, say};
 use crate::check::LINEARIZABILITY;
 use crate::job::Judged;
 use crate::rules::{ALWAYS, NO_HANG, NO_PANIC};
@@ -90,7 +91,12 @@ impl Evaluator for Runs<'_> {
             let is_spurious = self.needs_faults && self.fails_without_faults(&plan);
             (!is_spurious).then_some(Ok(Hit { place, smallest: Smallest { plan, found } }))
         };
-        pool::first(0..candidates, pool::cores(), work).transpose()
+        let hit = pool::first(0..candidates, pool::cores(), work).transpose()?;
+        // A search takes minutes. In a log, these lines would bury the result.
+        if let Some(hit) = hit.as_ref().filter(|_| std::io::stderr().is_terminal()) {
+            say(&format!("mettle: shrunk to {}", size(&hit.smallest.plan)));
+        }
+        Ok(hit)
     }
 }
 

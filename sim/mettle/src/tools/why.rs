@@ -91,10 +91,7 @@ impl Runner {
             format!("\nevents around {}", certain_ns.map_or("the violation", |_| "that time")),
         ];
         lines.extend(
-            before
-                .into_iter()
-                .chain(certain_ns.map(|_| "---------- failure inevitable from here".to_owned()))
-                .chain(after),
+            before.into_iter().chain(certain_ns.map(|_| cause.divider().to_owned())).chain(after),
         );
         lines.push("\nfaults up to that time".to_owned());
         lines.extend(cause.faults.iter().map(ToString::to_string));

@@ -50,6 +50,17 @@ pub struct AnalyzedFault {
 }
 
 impl Cause {
+    /// Returns the line that divides the events around [`Cause::certain_ns`], or else around the violation.
+    pub fn divider(&self) -> &'static str {
+        match (self.certain_ns, self.before) {
+            (Some(certain_ns), Some(before)) if certain_ns - before.at_ns > WIDE_NS => {
+                "---------- failure inevitable from here at the latest"
+            }
+            (Some(1..), _) => "---------- failure inevitable from here",
+            _ => "---------- failure detected",
+        }
+    }
+
     /// Describes when the failure became inevitable, and on how many continuations that is based. `shown_ns` is the
     /// time of its detection.
     pub fn describe(&self, shown_ns: Option<u64>) -> String {
@@ -127,7 +138,9 @@ mod tests {
             });
             let certain_ns = certain_ms.map(|at| at * MILLISECOND);
             let cause = Cause { certain_ns, futures: 8, before, faults: Vec::new(), not_asked: 0 };
-            cause.describe(Some(9000 * MILLISECOND))
+            let text = cause.describe(Some(9000 * MILLISECOND));
+            assert_eq!(cause.divider().ends_with("at the latest"), text.contains(" between "));
+            text
         };
         let near = "became inevitable at 5.000000 s, 4 s before it was detected: \
                     8 of 8 reseeded continuations failed the same way";

@@ -57,13 +57,11 @@ fn events(page: &mut String, answer: &Analysis) {
         let line = format!("{:>12}  {}", time(event.at_ns), event.words);
         let _ = writeln!(page, "  {}", fitted(&line, width() - 2));
     }
-    let (heading, divider) = match answer.cause.certain_ns {
-        Some(1..) => ("that time", "  ---------- failure inevitable from here"),
-        _ => ("the violation", "  ---------- failure detected"),
-    };
+    let heading = if answer.cause.certain_ns > Some(0) { "that time" } else { "the violation" };
+    let divider = format!("  {}", answer.cause.divider());
     let _ = writeln!(page, "\n  events around {heading}");
     let [before, after] = answer.events.each_ref().map(|it| it.iter().map(String::as_str));
-    for line in before.chain([divider]).chain(after) {
+    for line in before.chain([&*divider]).chain(after) {
         let _ = writeln!(page, "  {}", fitted(line, width() - 2));
     }
 }
