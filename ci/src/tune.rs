@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use crate::cargo::{SIMULATED_FLAGS, cargo};
+use crate::tools;
 
 /// The target directory of these builds, relative to the workspace root.
 const TARGET_DIR: &str = "target/tuned";
@@ -25,7 +26,7 @@ pub(crate) fn run(root: &Path) -> Result<(), String> {
 
 /// Builds the tuned simulator and returns its path.
 pub(crate) fn tune(root: &Path) -> Result<PathBuf, String> {
-    let profdata = crate::tools::llvm(root, "llvm-profdata")?;
+    let profdata = tools::llvm(root, "llvm-profdata")?;
     let directory = root.join(TARGET_DIR);
     let (raw_profiles, profile) = (directory.join("counts"), directory.join("profile"));
     let instrumented =
@@ -38,11 +39,11 @@ pub(crate) fn tune(root: &Path) -> Result<PathBuf, String> {
             let mut run = Command::new(&instrumented);
             run.current_dir(root).args(["run", scenario, "--seed", &seed.to_string()]);
             run.arg("--report-dir").arg(reports).stdout(Stdio::null());
-            succeeds(&mut run, &format!("the run of {scenario} with seed {seed}"))?;
+            tools::run(&mut run)?;
         }
     }
     let mut merge = Command::new(profdata);
-    succeeds(merge.arg("merge").arg("-o").arg(&profile).arg(&raw_profiles), "llvm-profdata")?;
+    tools::run(merge.arg("merge").arg("-o").arg(&profile).arg(&raw_profiles))?;
     build(root, "sim-lto", &format!("-Cprofile-use={}", profile.display()))
 }
 
@@ -54,11 +55,6 @@ fn build(root: &Path, profile: &str, flag: &str) -> Result<PathBuf, String> {
     command.args(["build", "--profile", profile, "--package", "mettle-sim"]);
     command.args(["--config", &flags, "--config", "profile.sim-lto.lto='fat'"]);
     command.args(["--target-dir", TARGET_DIR]);
-    succeeds(&mut command, &format!("the build with {flag}"))?;
+    tools::run(&mut command)?;
     Ok(root.join(TARGET_DIR).join(profile).join("mettle-sim"))
-}
-
-fn succeeds(command: &mut Command, what: &str) -> Result<(), String> {
-    let status = command.status().map_err(|cause| format!("cannot start {what}: {cause}"))?;
-    if status.success() { Ok(()) } else { Err(format!("{what} failed: {status}")) }
 }
