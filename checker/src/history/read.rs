@@ -239,7 +239,7 @@ impl<R: BufRead> Reader<R> {
             self.consumed += read;
             if self.consumed > self.limits.total_bytes {
                 let cause = format!("the file is larger than {} bytes", self.limits.total_bytes);
-                return Err(self.error(cause, "split the recording, or raise the limit"));
+                return Err(self.error(cause, "split the recording"));
             }
             if !self.buffer.trim_ascii().is_empty() {
                 return Ok(true);

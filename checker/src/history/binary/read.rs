@@ -98,7 +98,7 @@ impl<R: BufRead> Reader<R> {
         }
         if self.begins + u64::from(length) > self.limits.total_bytes {
             let cause = format!("the file is larger than {} bytes", self.limits.total_bytes);
-            return Err(self.wrong(&cause, "split the recording, or raise the limit"));
+            return Err(self.wrong(&cause, "split the recording"));
         }
         let mut block = std::mem::take(&mut self.block);
         let read = (&mut self.from).take(length.into()).read_to_end(&mut block);

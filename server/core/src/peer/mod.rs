@@ -16,7 +16,7 @@
 //!
 //! A new member first has its peers record it on disk (`introduce`, `known_peers`). A member that has lost its log
 //! asks to rejoin (`status`), and one that has lost its state machine fetches a peer's (`state_transfer`).
-//! `server/repair` drives both. A member with corrupt records fetches only those records (`records`).
+//! Startup drives both. A member with corrupt records fetches only those records (`records`).
 //!
 //! Headers, messages and snapshot chunks carry checksums, because a bit flip that TCP's checksum misses would otherwise
 //! corrupt an entry, an index or a term. A flipped length can make a stream wait for bytes that never arrive, so idle

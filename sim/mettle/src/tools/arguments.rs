@@ -202,7 +202,7 @@ fn sweep() -> Command {
         option(
             "file-system",
             "PROFILE",
-            "Replace the test's file-system profile: posix or journalled",
+            "Replace the test's file-system profile: posix, journalled or unordered",
         )
         .value_parser(file_system),
     ])
