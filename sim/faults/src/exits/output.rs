@@ -10,6 +10,8 @@ pub(super) const RECENT_NS: u64 = 1_000_000_000;
 const MESSAGE_NS: u64 = 50_000_000;
 /// The most lines in a message, without its stack.
 const MESSAGE_LINES: usize = 4;
+/// The most lines of the level `panic` that are kept.
+const LOGGED_PANICS_MAX: usize = 8;
 /// The rest of a longer line is ignored.
 const LINE_BYTES_MAX: usize = 16 << 10;
 /// The beginning of a line, in which its level is looked for.
@@ -45,8 +47,9 @@ pub struct Output {
     last: VecDeque<(u64, String)>,
     /// The latest line of the level `fatal`.
     fatal: Option<(u64, String)>,
-    /// The latest line of the level `panic`. Deferred functions may run for any time before Go reports the panic.
-    logged_panic: Option<String>,
+    /// The latest lines of the level `panic`. Before Go reports a panic, deferred functions may run for any time, and
+    /// may recover from it only to log another.
+    logged_panics: VecDeque<String>,
     panics: Panics,
 }
 
@@ -104,7 +107,8 @@ impl Output {
         if has_level(line, "fatal") || starts.iter().any(|it| begins_with(line, it)) {
             self.fatal = Some((now_ns, summary(line)));
         } else if has_level(line, "panic") {
-            self.logged_panic = Some(summary(line));
+            self.logged_panics.truncate(LOGGED_PANICS_MAX - 1);
+            self.logged_panics.push_front(summary(line));
         }
         let is_frame =
             ["at ", "... ", "File \""].iter().any(|it| line.trim_start().starts_with(it));
@@ -120,7 +124,7 @@ impl Output {
     fn announcement(&self, panic: &str) -> Option<&String> {
         let message = panic.strip_prefix("panic: ")?.split(" [recovered").next()?;
         let is_own = !message.starts_with("runtime error");
-        self.logged_panic.as_ref().filter(|line| is_own && line.contains(message))
+        self.logged_panics.iter().find(|line| is_own && line.contains(message))
     }
 
     /// Returns the first panic or uncaught exception. The process may have survived it.

@@ -129,6 +129,18 @@ mod tests {
         assert_eq!(ended.cause, Cause::Error(FileClass::Any));
     }
 
+    /// Since 3.6, etcd's scheduler of apply jobs does this.
+    #[test]
+    fn a_panic_that_is_logged_again_keeps_its_error() {
+        let first = r#"{"level":"panic","msg":"failed to save","error":"no space left on device"}"#;
+        let again = r#"{"level":"panic","msg":"execute job failed","panic":"failed to save"}"#;
+        let report = |panic| [first, again, panic, "\tpanic: execute job failed", STACK];
+        let logged = ended(&report("panic: failed to save [recovered]"), false);
+        assert_eq!(logged.reason, "exit code 2: failed to save: no space left on device");
+        assert_eq!(logged.cause, Cause::Error(FileClass::Any));
+        assert_eq!(ended(&report("panic: tx closed [recovered]"), false).cause, Cause::Own);
+    }
+
     #[test]
     fn an_earlier_line_does_not_explain_a_crash() {
         let warning = r#"{"level":"warn","msg":"failed to defragment","error":"no space left"}"#;
