@@ -66,6 +66,9 @@ capabilities! {
     tolerates_stale_peer_url,
     /// It recovers every write that is in its files.
     recovers_stored_writes,
+    /// It applies `--force-new-cluster` once. At each start with that flag, etcd drops the entries beyond its stored
+    /// commit index, which may be acknowledged.
+    forces_once,
     /// It rejects a token from a lost history, instead of waiting for the log index in it.
     rejects_stale_tokens,
     /// It detects an unfinished restore at startup.

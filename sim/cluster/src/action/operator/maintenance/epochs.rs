@@ -201,6 +201,10 @@ pub(super) async fn open(
     is_due()?;
     // A store at revision 1 would imply that there are no leases either.
     markers.write(run, client, at).await?;
+    if !run.capabilities().forces_once {
+        // From now on every write must survive, and the operator may not have seen the member serve yet.
+        model.update(at, |it| it.flags.force = false);
+    }
     let (mut inherited, from) =
         (None, *model.shared(Inherited::default).0.lock().expect("no holder panics"));
     if let Some((parent, revision)) = from {
