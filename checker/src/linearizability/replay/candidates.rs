@@ -101,14 +101,18 @@ impl Replay<'_, '_> {
 
     /// Returns an unused write that matches the watch events in `hints` at revision `hole`, unless a response describes
     /// that revision.
-    fn hinted(&self, hole: i64) -> Option<u32> {
+    fn hinted(&mut self, hole: i64) -> Option<u32> {
         let hints = self.hints.filter(|_| self.answer_evidence.at_hole(hole).is_empty())?;
-        let in_time = self.in_time(hole);
-        self.watched(hints, hole)?.into_iter().find(|number| {
+        let (in_time, mut pool) = (self.in_time(hole), self.watched(hints, hole)?);
+        pool.retain(|number| {
             *number < in_time
                 && self.could_make(*number, hole)
                 && self.used[*number as usize].is_none()
-        })
+        });
+        // The events are checked against this choice, so a wrong one would blame correct events.
+        let keys: Vec<_> = hints.at(hole).iter().map(|(_, it)| &it.event.kv.key).collect();
+        let fitting = pool.iter().copied().find(|number| self.changes_all(*number, &keys));
+        fitting.or(pool.first().copied())
     }
 
     /// Like `evidence`, but keeps only the writes whose call time and lease allow them to produce `hole`.

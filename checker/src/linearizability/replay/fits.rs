@@ -1,5 +1,7 @@
 //! Checks whether a write can have produced an unclaimed revision, given what responses show of its keys.
 
+use std::collections::BTreeSet;
+
 use super::Replay;
 use crate::history::Blob;
 use crate::linearizability::key_fit::{Fit, Hole};
@@ -32,6 +34,19 @@ impl Replay<'_, '_> {
         let counted = self.answer_evidence.counted;
         let at = Hole { revision: hole, counted, in_time: &|by| self.in_time(by) };
         known.fit_delete(&at, now, putters)
+    }
+
+    /// Returns whether write `number`, as the next revision, changes all of `keys`. Leaves the store unchanged.
+    pub(super) fn changes_all(&mut self, number: u32, keys: &[&Blob]) -> bool {
+        let before = self.store.revision();
+        let request = &self.indeterminate.writes[number as usize].record.request;
+        if self.execute(request).is_err() || self.store.revision() == before {
+            return false;
+        }
+        let changed: BTreeSet<&Blob> = self.store.changes(before + 1).map(|it| it.key).collect();
+        let changes_all = keys.iter().all(|key| changed.contains(key));
+        self.store.undo_to(before);
+        changes_all
     }
 
     /// Tries write `number` as the next revision and rates its changes against the key timelines. Leaves
