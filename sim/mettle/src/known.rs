@@ -42,8 +42,9 @@ pub(crate) fn find(
     plan: &Plan,
     faults: &[FaultSpan],
     finding: &Finding,
+    earlier: &[Match],
 ) -> Option<Match> {
-    list(rules)?.find(facts(plan, faults), finding)
+    list(rules)?.find(facts(plan, faults), finding, earlier)
 }
 
 /// Adds the known failures to the verdict, including any that ended the run.
@@ -55,7 +56,7 @@ pub(crate) fn settle(
     verdict: &mut Verdict,
 ) {
     let Some(list) = list(rules) else { return };
-    let last = list.take(facts(plan, faults), &mut verdict.findings);
+    let last = list.take(facts(plan, faults), &mut verdict.findings, earlier);
     // The search of a partition ends at its first violation.
     let of_history = earlier.iter().filter(|it| it.finding.checker == LINEARIZABILITY);
     let stopped: Vec<&str> =

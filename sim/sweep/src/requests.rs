@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use mettle_checker::context::WireForms;
-use mettle_checker::history::{Op, Outcome, Record, Request, Response};
+use mettle_checker::history::{Op, Outcome, PlainOp, Record, Request, Response};
+use mettle_checker::model::Span;
 use mettle_reports::verdict::Finding;
 use serde_json::Value;
 
@@ -38,6 +39,7 @@ const UNANSWERED: &str = "unanswered";
 const REVISION_ERROR: &str = "revision_error";
 const COMPACTED_AT: &str = "compacted_at";
 const NEGATIVE_REVISION: &str = "negative_revision";
+const OVERLAP: &str = "overlap";
 
 /// Returns every tag that a request can have.
 pub(crate) fn all_tags() -> impl Iterator<Item = &'static str> {
@@ -47,6 +49,7 @@ pub(crate) fn all_tags() -> impl Iterator<Item = &'static str> {
         REVISION_ERROR,
         COMPACTED_AT,
         NEGATIVE_REVISION,
+        OVERLAP,
     ])
 }
 
@@ -101,6 +104,7 @@ impl<'a> Requests<'a> {
                 NEGATIVE_REVISION,
                 matches!(&record.request, Request::WatchCreate(it) if it.start_revision < 0),
             ),
+            (OVERLAP, deletes_what_it_puts(&record.request)),
             (COMPACTED_AT, self.records.iter().any(compacts_there)),
         ];
         let mut tags = self.shape(record);
@@ -111,6 +115,15 @@ impl<'a> Requests<'a> {
 
 fn is_request(op: Op) -> bool {
     op.is_operation() || op == Op::WatchCreate
+}
+
+fn deletes_what_it_puts(request: &Request) -> bool {
+    let deletes = |key| {
+        request.ops().any(|op| {
+            matches!(op, PlainOp::DeleteRange(it) if Span::new(&it.key, &it.range_end).contains(key))
+        })
+    };
+    request.ops().any(|op| matches!(op, PlainOp::Put(put) if deletes(&put.key)))
 }
 
 /// A request's JSON has only the fields that are set.

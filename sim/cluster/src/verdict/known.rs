@@ -26,7 +26,7 @@ pub(super) fn apply(known: &Known, run: Finished<'_>, options: &Options, verdict
     let requests = Requests::new(&history.records, &sent);
     let facts =
         Run { server: &server, plan: spec.plan(), faults: &outcome.timeline.faults, requests };
-    let mut matches = known.take(facts, &mut verdict.findings);
+    let mut matches = known.take(facts, &mut verdict.findings, &[]);
     let mut latest = matches.clone();
     if let Some(context) = context.filter(|_| !matches.is_empty()) {
         let (mut context, mut rest) = (context.clone(), history.clone());
@@ -39,7 +39,7 @@ pub(super) fn apply(known: &Known, run: Finished<'_>, options: &Options, verdict
             let (examined, times) = context.check(&rest, options);
             let mut found = findings::of_history(&examined.report, &history.records, &times);
             found.retain(|it| target.scope().counts(&it.checker));
-            latest = known.take(facts, &mut found);
+            latest = known.take(facts, &mut found, &matches);
             verdict.findings.extend(found);
             let is_new = |it: &&Match| matches.iter().all(|old| old.finding != it.finding);
             matches.extend(latest.iter().filter(is_new).cloned().collect::<Vec<_>>());

@@ -62,7 +62,7 @@ pub struct Run<'a> {
 pub struct Match {
     /// The finding.
     pub finding: Finding,
-    /// Whether it follows from an earlier request that corrupted the store.
+    /// Whether it follows from earlier damage to the store.
     pub is_consequence: bool,
     name: String,
     source: String,
@@ -80,16 +80,19 @@ impl Known {
         own.filter_map(|it| it.scenario.as_deref())
     }
 
-    /// Returns the first entry that lists a violation.
-    pub fn find(&self, run: Run<'_>, finding: &Finding) -> Option<Match> {
+    /// Returns the first entry that lists a violation, given the run's `earlier` matches.
+    pub fn find(&self, run: Run<'_>, finding: &Finding, earlier: &[Match]) -> Option<Match> {
         if finding.verdict == Status::Unknown {
             return None;
         }
         self.entries.iter().filter(|it| it.affects(run.server)).find_map(|entry| {
-            let signature = entry.signatures.iter().find(|it| it.matches(run, finding))?;
+            let own = earlier.iter().filter(|it| it.name == entry.name);
+            let first_ns = own.filter_map(|it| it.finding.at_ns).min();
+            let signature =
+                entry.signatures.iter().find(|it| it.matches(run, finding, first_ns))?;
             Some(Match {
                 finding: finding.clone(),
-                is_consequence: !signature.after.is_empty(),
+                is_consequence: signature.is_consequence(),
                 name: entry.name.clone(),
                 source: entry.source(),
             })
@@ -97,10 +100,13 @@ impl Known {
     }
 
     /// Moves the listed violations out of `findings`.
-    pub fn take(&self, run: Run<'_>, findings: &mut Vec<Finding>) -> Vec<Match> {
-        let mut matches = Vec::new();
-        findings.retain(|finding| self.find(run, finding).map(|it| matches.push(it)).is_none());
-        matches
+    pub fn take(&self, run: Run<'_>, findings: &mut Vec<Finding>, earlier: &[Match]) -> Vec<Match> {
+        let mut all = earlier.to_vec();
+        // The findings are not in time order, so one that `follows` may come before its cause.
+        for _ in 0..2 {
+            findings.retain(|it| self.find(run, it, &all).map(|found| all.push(found)).is_none());
+        }
+        all.split_off(earlier.len())
     }
 
     /// Counts and notes the matches in a verdict, and derives its result from the findings that remain.

@@ -26,13 +26,18 @@ pub(super) struct Signature {
     request: Vec<String>,
     /// The tags of one earlier request.
     #[serde(default)]
-    pub(super) after: Vec<String>,
+    after: Vec<String>,
     /// The faults that have fired, each as `KIND`, `KIND.KEY=VALUE` or `KIND.before_service`.
     #[serde(default)]
     actions: Vec<String>,
     /// The faults that are still active.
     #[serde(default)]
     during: Vec<String>,
+    /// The number of members with which the run begins.
+    members: Option<u32>,
+    /// Whether another signature of the entry must have matched earlier. `actions` must then fire after that match.
+    #[serde(default)]
+    follows: bool,
 }
 
 impl Signature {
@@ -54,9 +59,9 @@ impl Signature {
         let is_specific = detail.chars().filter(char::is_ascii_alphabetic).count() >= LETTERS_MIN;
         let is_rare = self.request.iter().filter(|it| it.split('|').all(is_option)).count() >= 2;
         let problem = match self.after.len() {
-            0 if is_rare => return Ok(()),
+            0 if is_rare || self.follows => return Ok(()),
             0 if self.check.contains(['|', '*']) => {
-                "several checks need `after`, or a `request` with two options"
+                "several checks need `after`, `follows`, or a `request` with two options"
             }
             0 if !is_specific => "`message` must quote more than the name of the anomaly",
             1 => "`after` needs at least two tags",
@@ -68,13 +73,27 @@ impl Signature {
         ))
     }
 
-    pub(super) fn matches(&self, run: Run<'_>, finding: &Finding) -> bool {
+    /// Returns whether the bug has corrupted the store by the time that it shows in this way.
+    pub(super) fn is_consequence(&self) -> bool {
+        self.follows || !self.after.is_empty()
+    }
+
+    /// `first_ns` is the time of the entry's first match in the run, if it has one.
+    pub(super) fn matches(&self, run: Run<'_>, finding: &Finding, first_ns: Option<u64>) -> bool {
         let at_ns = finding.at_ns.unwrap_or(u64::MAX);
+        let fired_in = match first_ns {
+            _ if !self.follows => 0..=at_ns,
+            // A check may blame a response from before the fault that destroyed its write.
+            Some(first_ns) if first_ns <= at_ns => first_ns..=u64::MAX,
+            _ => return false,
+        };
         let has = |wanted: &[String], record: &Record| has_all(wanted, &run.requests.tags(record));
-        let fired = run.faults.iter().filter(|it| it.start_ns <= at_ns);
-        let active = fired.clone().filter(|it| it.end_ns.is_some_and(|end_ns| at_ns <= end_ns));
+        let fired = run.faults.iter().filter(|it| fired_in.contains(&it.start_ns));
+        let is_active = |it: &&FaultSpan| it.start_ns <= at_ns && Some(at_ns) <= it.end_ns;
+        let active = run.faults.iter().filter(is_active);
         self.check.split('|').any(|it| fits(it, checks::id(&finding.checker)))
             && self.message.as_ref().is_none_or(|it| fits(it, &finding.reason))
+            && self.members.is_none_or(|it| it == run.plan.members)
             && has_all(&self.actions, &fired.flat_map(|it| action_tags(it, run)).collect())
             && has_all(&self.during, &active.flat_map(|it| action_tags(it, run)).collect())
             && (self.request.is_empty()

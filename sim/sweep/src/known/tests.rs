@@ -33,6 +33,10 @@ fn plan_with_reset() -> Plan {
     Plan::parse("plan", text, &[]).unwrap()
 }
 
+fn reset() -> FaultSpan {
+    FaultSpan { id: 7, name: "reset".into(), target: "m1".into(), start_ns: 20, end_ns: Some(30) }
+}
+
 /// Matches in a run with a streamed and sorted range 0, a range 1 that is refused at 50, and a silent reset from 20 to 30.
 fn matches(signature: &str, server: &Server, finding: &Finding) -> bool {
     let sorted = RangeRequest { sort_target: SortTarget::Mod, ..RangeRequest::default() };
@@ -48,16 +52,10 @@ fn matches(signature: &str, server: &Server, finding: &Finding) -> bool {
     let mut forms = WireForms::default();
     forms.add_record("RangeStream", 0);
     let plan = plan_with_reset();
-    let faults = [FaultSpan {
-        id: 7,
-        name: "reset".into(),
-        target: "m1".into(),
-        start_ns: 20,
-        end_ns: Some(30),
-    }];
+    let faults = [reset()];
     let run =
         Run { server, plan: &plan, faults: &faults, requests: Requests::new(&records, &forms) };
-    list(signature).unwrap().find(run, finding).is_some()
+    list(signature).unwrap().find(run, finding, &[]).is_some()
 }
 
 #[test]
@@ -78,9 +76,42 @@ fn each_condition_has_a_case_just_outside() {
         assert!(!matches(&signature, &etcd, &outside), "{signature}");
     }
     assert!(!matches(&format!("{LOST}actions = ['reset.how=rst']"), &etcd, &lost(99, 0)));
+    for (members, is_matched) in [(1, true), (3, false)] {
+        assert_eq!(matches(&format!("{LOST}members = {members}"), &etcd, &lost(99, 0)), is_matched);
+    }
     for server in [Server::Etcd(vec![Release(3, 5, 31)]), Server::Mettled] {
         assert!(!matches(LOST, &server, &lost(99, 0)), "{server:?}");
     }
+}
+
+#[test]
+fn a_consequence_needs_an_earlier_match_and_a_fault_after_it() {
+    let follows = "[[failure.signature]]\ncheck = 'watch.*'\nfollows = true\nactions = ['reset']";
+    let (known, plan) = (list(&format!("{LOST}{follows}")).unwrap(), plan_with_reset());
+    let faults = [reset()];
+    let run =
+        Run { server: &Server::Other, plan: &plan, faults: &faults, requests: Requests::default() };
+    let is_taken = |cause_ns: Option<u64>, at_ns| {
+        let mut findings = vec![finding("watch.event", "wrong event", at_ns, 0)];
+        findings.extend(cause_ns.map(|it| lost(it, 0)));
+        known.take(run, &mut findings, &[]);
+        findings.is_empty()
+    };
+    assert!(is_taken(Some(10), 15) && is_taken(Some(20), 99));
+    assert!(!is_taken(None, 99) && !is_taken(Some(10), 9) && !is_taken(Some(21), 99));
+}
+
+#[test]
+fn only_a_transaction_that_deletes_what_it_puts_overlaps() {
+    let overlaps = |deleted: &str| {
+        let put = json!({"request_put": {"key": "b", "value": "1"}});
+        let delete = json!({"request_delete_range": {"key": deleted, "range_end": "\0"}});
+        let txn = serde_json::from_value(json!({"success": [put, delete]})).unwrap();
+        Requests::default()
+            .tags(&Record::called(0, 1, 1, 10, Request::Txn(txn)))
+            .contains("overlap")
+    };
+    assert!(overlaps("a") && !overlaps("c"));
 }
 
 #[test]
@@ -127,7 +158,7 @@ fn a_new_violation_beside_a_known_one_decides_the_verdict() {
             "operations": {"ok": 0, "fail": 0, "unknown": 0}, "trace_hash": "", "plan_hash": "",
         }))
         .unwrap();
-        let matches = known.take(run, &mut verdict.findings);
+        let matches = known.take(run, &mut verdict.findings, &[]);
         known.settle(&Server::Other, &matches, &["linearizability"], &mut verdict);
         verdict
     };
