@@ -110,8 +110,8 @@ impl Replay<'_, '_> {
                 && self.used[*number as usize].is_none()
         });
         // The events are checked against this choice, so a wrong one would blame correct events.
-        let keys: Vec<_> = hints.at(hole).iter().map(|(_, it)| &it.event.kv.key).collect();
-        let fitting = pool.iter().copied().find(|number| self.changes_all(*number, &keys));
+        let events: Vec<_> = hints.at(hole).iter().map(|(_, it)| it.event).collect();
+        let fitting = pool.iter().copied().find(|number| self.causes_all(*number, &events));
         fitting.or(pool.first().copied())
     }
 

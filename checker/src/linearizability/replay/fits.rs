@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Replay;
-use crate::history::Blob;
+use crate::history::{Blob, Event, EventType};
 use crate::linearizability::key_fit::{Fit, Hole};
 use crate::model::{Change, Version};
 
@@ -36,17 +36,21 @@ impl Replay<'_, '_> {
         known.fit_delete(&at, now, putters)
     }
 
-    /// Returns whether write `number`, as the next revision, changes all of `keys`. Leaves the store unchanged.
-    pub(super) fn changes_all(&mut self, number: u32, keys: &[&Blob]) -> bool {
+    /// Returns whether write `number`, as the next revision, causes all of `events`. Leaves the store unchanged.
+    pub(super) fn causes_all(&mut self, number: u32, events: &[&Event]) -> bool {
         let before = self.store.revision();
         let request = &self.indeterminate.writes[number as usize].record.request;
         if self.execute(request).is_err() || self.store.revision() == before {
             return false;
         }
-        let changed: BTreeSet<&Blob> = self.store.changes(before + 1).map(|it| it.key).collect();
-        let changes_all = keys.iter().all(|key| changed.contains(key));
+        let changes = self.store.changes(before + 1);
+        let changes: BTreeSet<_> =
+            changes.map(|it| (it.key, (!it.now.is_deletion()).then_some(&it.now.value))).collect();
+        let causes_all = events.iter().all(|Event { kind, kv, .. }| {
+            changes.contains(&(&kv.key, (*kind == EventType::Put).then_some(&kv.value)))
+        });
         self.store.undo_to(before);
-        changes_all
+        causes_all
     }
 
     /// Tries write `number` as the next revision and rates its changes against the key timelines. Leaves
