@@ -63,6 +63,7 @@ pub(crate) fn draft(args: &KnownArgs, console: Console) -> Result<u8, HarnessErr
         };
         HarnessError::Endpoints { reason, remedy }
     })?;
-    console.text(known::draft(&args.report_dir, &verdict, finding).trim_end());
+    let draft = known::draft(&args.report_dir, &verdict, finding, args.checker.is_none());
+    console.text(draft.trim_end());
     Ok(0)
 }

@@ -104,7 +104,10 @@ impl Runner {
             "known" => {
                 let (_, verdict) = self.read(report)?;
                 let found = wanted(&verdict, check().as_deref())?;
-                Ok((mettle_sweep::known::draft(report, &verdict, found), Status::Pass))
+                Ok((
+                    mettle_sweep::known::draft(report, &verdict, found, check().is_none()),
+                    Status::Pass,
+                ))
             }
             "sweep" => {
                 let (rules, search) = (&mut self.test.system.rules, &mut self.test.search);

@@ -1,11 +1,12 @@
 //! Drafts the entry for the failure of a report.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
 use mettle_checker::anomaly;
 use mettle_excuses::Release;
-use mettle_reports::verdict::{Finding, Verdict};
+use mettle_reports::verdict::{Finding, Status, Verdict};
 use mettle_scenarios::{checks, fault};
 
 use crate::Circumstances;
@@ -16,24 +17,32 @@ const WORDS_MAX: usize = 24;
 /// The words that a key follows in a message.
 const BEFORE_KEY: [&str; 6] = ["put", "get", "delete", "range", "watch", "key"];
 
-/// Returns an entry in TOML. It is refused until its link or diagnosis is filled in.
-pub fn draft(report: &Path, verdict: &Verdict, finding: &Finding) -> String {
-    let Circumstances { request, mut actions } = Circumstances::of(report, verdict, finding);
-    actions.retain(|it| fault::named(it).is_some());
+/// Returns an entry in TOML, with a signature for `finding`. With `with_others`, the run's other failed checks get one
+/// too. The entry is refused until its link or diagnosis is filled in.
+pub fn draft(report: &Path, verdict: &Verdict, finding: &Finding, with_others: bool) -> String {
     let system = verdict.system.as_deref().unwrap_or("mettle");
     let releases = system.split(' ').filter_map(Release::parse).map(|it| it.to_string());
     let releases: Vec<String> =
         releases.chain((system == "mettle").then(|| "mettled".to_owned())).collect();
-    let check = checks::id(&finding.checker);
     let mut text = format!(
         "[[failure]]\nname = \"{}\"\nlink = \"\"\ndiagnosis = \"\"\nreleases = {releases:?}\n",
-        check.replace(['.', '_'], "-")
+        checks::id(&finding.checker).replace(['.', '_'], "-")
     );
     if system == "mettle" {
         text += "# The shrunk scenario, copied to scenarios/open/.\nscenario = \"\"\n";
     }
-    let message = toml::Value::from(pattern(finding));
-    let _ = write!(text, "\n[[failure.signature]]\ncheck = \"{check}\"\nmessage = {message}\n");
+    let others = verdict.findings.iter().filter(|it| with_others && it.verdict != Status::Unknown);
+    let mut drafted = BTreeSet::new();
+    let each_check = [finding].into_iter().chain(others).filter(|it| drafted.insert(&it.checker));
+    text.extend(each_check.map(|it| signature(report, verdict, it)));
+    text
+}
+
+fn signature(report: &Path, verdict: &Verdict, finding: &Finding) -> String {
+    let Circumstances { request, mut actions } = Circumstances::of(report, verdict, finding);
+    actions.retain(|it| fault::named(it).is_some());
+    let (check, message) = (checks::id(&finding.checker), toml::Value::from(pattern(finding)));
+    let mut text = format!("\n[[failure.signature]]\ncheck = \"{check}\"\nmessage = {message}\n");
     for (key, tags) in [("request", request), ("actions", actions)] {
         if !tags.is_empty() {
             let _ = writeln!(text, "{key} = {tags:?}");

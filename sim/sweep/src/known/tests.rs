@@ -24,6 +24,15 @@ fn lost(at_ns: u64, record: u64) -> Finding {
     finding("linearizability", "lost write: two writes claim revision 3", at_ns, record)
 }
 
+fn verdict_of(findings: &[Finding]) -> Verdict {
+    serde_json::from_value(json!({
+        "version": 1, "scenario": "x", "seed": 1, "plants": [], "verdict": "broken", "checker": null,
+        "reason": null, "findings": findings, "sim_seconds": 1.0, "faults": [], "probes": {}, "leaders": 0,
+        "operations": {"ok": 0, "fail": 0, "unknown": 0}, "trace_hash": "", "plan_hash": "",
+    }))
+    .unwrap()
+}
+
 fn plan_with_reset() -> Plan {
     let text = r#"{
         "version": 2, "scenario": "x", "title": "t", "seed": 1, "members": 1,
@@ -152,12 +161,7 @@ fn a_new_violation_beside_a_known_one_decides_the_verdict() {
     let run =
         Run { server: &Server::Other, plan: &plan, faults: &[], requests: Requests::default() };
     let settled = |findings: &[Finding]| {
-        let mut verdict: Verdict = serde_json::from_value(json!({
-            "version": 1, "scenario": "x", "seed": 1, "plants": [], "verdict": "broken", "checker": null,
-            "reason": null, "findings": findings, "sim_seconds": 1.0, "faults": [], "probes": {}, "leaders": 0,
-            "operations": {"ok": 0, "fail": 0, "unknown": 0}, "trace_hash": "", "plan_hash": "",
-        }))
-        .unwrap();
+        let mut verdict = verdict_of(findings);
         let matches = known.take(run, &mut verdict.findings, &[]);
         known.settle(&Server::Other, &matches, &["linearizability"], &mut verdict);
         verdict
@@ -181,6 +185,19 @@ fn a_new_violation_beside_a_known_one_decides_the_verdict() {
     tally(&mut sums, &passed, "");
     tally(&mut sums, &red, "");
     assert_eq!(sums.lines(), ["runs with a known failure: bug ×2"]);
+}
+
+#[test]
+fn a_draft_can_cover_each_failed_check() {
+    let doubt = Finding { verdict: Status::Unknown, ..finding("session", "too few reads", 4, 0) };
+    let verdict =
+        verdict_of(&[lost(1, 0), lost(2, 0), finding("lease", "early expiry", 3, 0), doubt]);
+    let checks = |with_others| {
+        let text = draft(std::path::Path::new("none"), &verdict, &verdict.findings[2], with_others);
+        text.lines().filter_map(|it| it.strip_prefix("check = ")).collect::<String>()
+    };
+    assert_eq!(checks(false), r#""lease""#);
+    assert_eq!(checks(true), r#""lease""linearizability""#);
 }
 
 #[test]
