@@ -321,10 +321,9 @@ impl Page<'_> {
             self.unwrapped(name, &display::fitted(&line, self.screen.width - VALUE));
             name = "";
         }
-        match groups.len().saturating_sub(most) {
-            0 => {}
-            1 => self.unwrapped("", "and 1 more check"),
-            more => self.unwrapped("", &format!("and {more} more checks")),
+        let rest: Vec<&str> = groups.iter().skip(most).map(|(it, _)| id(&it.checker)).collect();
+        if !rest.is_empty() {
+            self.row("", &format!("and {}", rest.join(", ")));
         }
     }
 

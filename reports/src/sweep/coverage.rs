@@ -223,6 +223,9 @@ impl Coverage {
 
 /// Returns what a note says was not checked, without its times, members and reasons.
 fn subject(note: &str) -> &str {
+    if let Some((setting, _)) = note.strip_prefix('`').and_then(|it| it.split_once(" = ")) {
+        return setting;
+    }
     let Some(end) = note.find(|it: char| it.is_ascii_digit() || it == ':') else { return note };
     let endings = [", from ", " of m", " m", " "];
     endings.iter().find_map(|it| note[..end].strip_suffix(it)).unwrap_or(&note[..end])

@@ -293,10 +293,10 @@ pub enum HarnessError {
     NotRunAgain { cause: Box<HarnessError> },
     /// The run passes, or does not fail the requested check.
     #[error(
-        "no matching failure: {}\n  remedy: name the report of a failing run",
-        match &.others[..] {
-            [] => "the run has no violation".to_owned(),
-            others => format!("the run fails only {}", others.join(", ")),
+        "no matching failure: {}",
+        match &.others.iter().map(|it| mettle_scenarios::checks::id(it)).collect::<Vec<_>>()[..] {
+            [] => "the run has no violation\n  remedy: name the report of a failing run".to_owned(),
+            ids => format!("the run fails only {}\n  remedy: pass such a name to --check", ids.join(", ")),
         }
     )]
     NoSuchFailure { others: Vec<String> },

@@ -22,6 +22,11 @@ pub(in super::super) fn asked<'f>(
     kept.map_or_else(|| wanted(verdict, checker), Ok)
 }
 
+/// Returns whether a report is the result of shrinking for this failure.
+pub(in super::super) fn is_shrunk_for(report: &Path, found: &Finding) -> bool {
+    shrunk_for(folder_of(report)) == Some(found.bucket())
+}
+
 /// Returns the first failure of `checker`, or the first of all if none is given.
 pub(in super::super) fn wanted<'f>(
     verdict: &'f Verdict,

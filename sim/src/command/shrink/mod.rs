@@ -37,7 +37,7 @@ use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::Program;
 use clock::Clock;
-pub(super) use failure::{asked, others};
+pub(super) use failure::{asked, is_shrunk_for, others};
 use mettle_plans::shrink::Search;
 pub(super) use mettle_plans::shrink::{finding, until};
 use mettle_sweep::pool;

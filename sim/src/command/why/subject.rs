@@ -56,9 +56,9 @@ impl Subject {
         Ok(Subject { program, report, plan, shown_ns, found, verdict, strikes, seconds })
     }
 
-    /// Shrinks the run within `time` if it is slow. Returns the original run if shrinking fails.
+    /// Shrinks the run within `time` if it is slow and not shrunk yet. Returns the original run if shrinking fails.
     pub(super) fn small_enough(self, jobs: usize, time: Duration, console: Console) -> Subject {
-        if self.seconds <= LONG {
+        if self.seconds <= LONG || shrink::is_shrunk_for(&self.report, &self.found) {
             return self;
         }
         console.text(&format!(

@@ -206,11 +206,14 @@ impl LeaderChecks {
         let (voters, commit) = (own.voters.len(), request.commit);
         cases.add(checks::READS_CONFIRMED, true);
         report_if(2 * witnesses <= voters || index < commit, checks::READS_CONFIRMED, || {
-            format!(
-                "returned read index {index} in term {}; expected at least {commit} (possibly committed at the \
-                 request) and a quorum of confirmations since the request, got {witnesses} of {voters}",
-                own.term
-            )
+            let problem = if index < commit {
+                format!("entry {commit} may have been committed at the request")
+            } else {
+                format!(
+                    "only {witnesses} of {voters} voters have confirmed it as leader since the request"
+                )
+            };
+            format!("returned read index {index} in term {}, although {problem}", own.term)
         })
     }
 
