@@ -130,7 +130,7 @@ fn client_visible_violations_follow_the_internal_finding() {
 
           also       converge: m2 never answered
                      session: it is so
-                     and 2 more checks
+                     and watch.event, observe.logs_match
           run        64.2 s in 0.6 s; 1204 operations ok, 3 fail, 17 unknown; 5 faults,
                      5 elections
           report     target/reports/faults-leader-partition-7/index.html
