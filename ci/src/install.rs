@@ -11,8 +11,9 @@ use std::process::Command;
 use crate::cargo::{cargo, target};
 use crate::tools::run;
 
-/// The `RUSTFLAGS` in the simulator's install command.
+/// The `RUSTFLAGS` and the profile in the simulator's install command. Packaged crates lack the workspace's profiles.
 const SIMULATOR_FLAGS: &str = "--cfg madsim --cfg planted";
+const SIMULATOR_PROFILE: &str = "sim";
 
 /// Each package that has a binary, with its `RUSTFLAGS`.
 const PACKAGES: [(&str, Option<&str>); 5] = [
@@ -39,12 +40,16 @@ pub(crate) fn check(root: &Path) -> bool {
 fn both(root: &Path, scratch: &Path) -> Result<(), String> {
     let (git, packaged) = (scratch.join("git"), scratch.join("packaged"));
     let url = format!("file://{}", root.display());
-    install(root, &git, |package| ["--locked", "--git", &url, package].map(Into::into).into())?;
+    install(root, &git, |package| {
+        let profile = if package == "mettle-sim" { SIMULATOR_PROFILE } else { "dev" };
+        ["--locked", "--git", &url, package, "--profile", profile].map(Into::into).into()
+    })?;
     smoke_test::run(&git, &[])?;
     let crates = unpack(root, &packaged)?;
     install(root, &packaged, |package| {
         let patch = packaged.join("patch.toml");
         vec![
+            "--debug".into(),
             "--path".into(),
             crates.join(directory(package)).into(),
             "--config".into(),
@@ -59,7 +64,7 @@ fn directory(package: &str) -> String {
     format!("{package}-{}", env!("CARGO_PKG_VERSION"))
 }
 
-/// Installs every binary into `prefix/bin`. `source` returns the arguments that select a package.
+/// Installs every binary into `prefix/bin`. `source` returns the arguments that select a package and its profile.
 fn install(
     root: &Path,
     prefix: &Path,
@@ -69,8 +74,8 @@ fn install(
     for (package, flags) in PACKAGES {
         anstream::eprintln!("ci: installing {package} into {}", prefix.display());
         let mut install = cargo(prefix);
-        // Unoptimised and in one target directory, the eight builds take minutes instead of an hour.
-        install.args(["install", "--quiet", "--debug", "--config", "profile.dev.debug=false"]);
+        // With cheap profiles and one target directory, the builds take minutes instead of an hour.
+        install.args(["install", "--quiet", "--config", "profile.dev.debug=false"]);
         install.arg("--target-dir").arg(target(root).join("install")).arg("--root").arg(prefix);
         install.env("CARGO_INCREMENTAL", "0").envs(flags.map(|flags| ("RUSTFLAGS", flags)));
         run(install.args(source(package)))?;
@@ -116,5 +121,6 @@ mod tests {
             let line = format!("\n{flags}cargo install --locked --git $REPO {package}");
             assert!(page.contains(&line), "{line}");
         }
+        assert!(page.contains(&format!(" mettle-sim --profile {SIMULATOR_PROFILE}\n")));
     }
 }
