@@ -68,7 +68,7 @@ pub(crate) fn check(root: &Path) -> bool {
 
 fn sweep(root: &Path, scenario: &str, server: &Path, seeds: &str) -> Command {
     let mut sweep = cargo(root);
-    sweep.args(["--quiet", "sim", "sweep", scenario, "--seeds", seeds, "--server"]).arg(server);
+    sweep.args(["--quiet", "sim-lto", "sweep", scenario, "--seeds", seeds, "--server"]).arg(server);
     sweep
 }
 
