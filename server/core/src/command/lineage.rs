@@ -154,6 +154,16 @@ mod tests {
     }
 
     #[test]
+    fn a_member_forced_before_its_first_leader_overrides_its_peers() {
+        let restored = Lineage { origin: 99, ..Lineage::default() };
+        let forced = Lineage::in_command(&restored.clone().force(2, 2, 77, 1)).unwrap();
+        let mut left_out = restored.clone();
+        left_out.begin(LeaderTerm { term: 2, index: 2, nonce: 5, is_forced: false });
+        assert!(forced.was_forced_from(&restored) && forced.was_forced_from(&left_out));
+        assert!(!left_out.was_forced_from(&forced));
+    }
+
+    #[test]
     fn only_a_committed_first_term_separates_a_forced_member_from_its_peers() {
         let led_in = |term| Lineage {
             origin: 99,
