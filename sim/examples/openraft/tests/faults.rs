@@ -46,7 +46,7 @@ fn cluster(nodes: u32) -> Sim {
 
 #[test]
 fn three_nodes() {
-    cluster(3).run();
+    cluster(3).known("tests/known.toml").run();
 }
 
 #[test]
