@@ -9,6 +9,7 @@ use crate::history::{
 };
 use crate::model::Span;
 use crate::verdict::Violation;
+use crate::watch::is_auth;
 
 /// The name of the check on watcher creation.
 pub const CREATED: &str = "watch.created";
@@ -92,8 +93,8 @@ pub fn is_progress(response: &WatchResponse) -> bool {
 
 /// Returns whether the server ended a watcher by itself. etcd then reserves the id until the client cancels it.
 pub(crate) fn keeps_id(response: &WatchResponse) -> bool {
-    let has_reason = !response.created && !response.cancel_reason.is_empty();
-    response.canceled && (response.compact_revision != 0 || has_reason)
+    let is_denied = !response.created && is_auth(&response.cancel_reason);
+    response.canceled && (response.compact_revision != 0 || is_denied)
 }
 
 /// All watchers of a history, and the protocol violations found while assigning responses to them.
@@ -417,6 +418,7 @@ mod tests {
         assert_eq!(violations(&["cancel", compacted, confirmed]), 0);
         assert_eq!(violations(&[compacted, "cancel", confirmed]), 0);
         assert_eq!(violations(&[compacted, confirmed]), 1);
+        assert_eq!(violations(&["cancel", r#""canceled":true,"cancel_reason":"x""#, confirmed]), 1);
         assert_eq!(violations(&["cancel", compacted, confirmed, confirmed]), 1);
         assert_eq!(violations(&["cancel", confirmed, "cancel", confirmed]), 1);
         assert_eq!(violations_after(&["cancel"], &[compacted, confirmed]), 1);

@@ -32,7 +32,7 @@ pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
 });
 
 /// Returns whether a cancel reason is an auth error. etcd puts `rpc error: code = … desc =` before it.
-pub(super) fn is_auth(reason: &str) -> bool {
+pub(crate) fn is_auth(reason: &str) -> bool {
     AUTH.iter().any(|text| reason.contains(text))
 }
 
