@@ -14,7 +14,7 @@ use crate::fallback_search::fallback_search;
 use crate::findings::Findings;
 use crate::guarantees::{GUARANTEES, named};
 use crate::header::headers;
-use crate::history::{History, Outcome};
+use crate::history::{History, Outcome, Record};
 use crate::initial_store::{InferredStore, initial_store};
 use crate::lease::{Before, LEASE, Leases, leases, renewed_at_revocation};
 use crate::lease_timeline::Timelines;
@@ -233,8 +233,16 @@ impl CheckInputs<'_> {
         }
         ordered.contradicted.as_ref().filter(|_| !ops.unknown.is_empty())?;
         let mut dependent = found.checks.iter().filter(|check| named(check.name).needs_order);
-        let name = dependent.find(|check| is_broken(&check.verdict))?.name;
-        self.without_search.violations(ops).iter().all(|it| it.checker != name).then_some(name)
+        let (name, violation) = dependent.find_map(|check| match &check.verdict {
+            Verdict::Broken(violation) => Some((check.name, violation)),
+            _ => None,
+        })?;
+        let is_certain = self.without_search.violations(ops).iter().any(|it| it.checker == name);
+        // The check fails in every order, but this message may still rest on a guessed writer.
+        let is_guess = |record: &Record| {
+            record.outcome == Outcome::Unknown && violation.evidence.contains(&record.id)
+        };
+        (!is_certain || self.case.history.records.iter().any(is_guess)).then_some(name)
     }
 
     /// Handles a history that cannot be sorted by revision: a response has none, or two writes claim the same.

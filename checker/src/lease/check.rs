@@ -7,7 +7,7 @@ use super::prior_state::LeaseEnd;
 use super::renewal_header::not_after_revocation;
 use super::violation::{Checked, wrong};
 use crate::display;
-use crate::history::{Outcome, Record};
+use crate::history::{Outcome, Record, Response};
 use crate::lease_timeline::promised;
 use crate::verdict::Verdict;
 
@@ -18,9 +18,16 @@ pub(crate) fn leases<'a>(
     tolerance_ns: u64,
 ) -> Verdict {
     let check = Check { leases, tolerance_ns };
-    let found = leases.all.iter().try_for_each(|(id, lease)| check.lease(*id, lease));
-    let mut ripe = records.clone().filter(|record| leases.has_settled(record));
-    let found = found.and_then(|()| ripe.try_for_each(|record| check.record(record)));
+    let responses = |of_grants: bool| {
+        let settled = records.clone().filter(|record| leases.has_settled(record));
+        settled
+            .filter(|record| matches!(record.response, Some(Response::LeaseGrant(_))) == of_grants)
+            .try_for_each(|record| check.record(record))
+    };
+    // A grant that returns the wrong id would make correct uses of the lease look wrong, so grants come first.
+    let found = responses(true)
+        .and_then(|()| leases.all.iter().try_for_each(|(id, lease)| check.lease(*id, lease)))
+        .and_then(|()| responses(false));
     match found.and_then(|()| super::liveness::live(records, leases, tolerance_ns)) {
         Ok(()) => Verdict::Legal,
         Err(violation) => Verdict::Broken(violation),

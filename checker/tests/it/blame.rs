@@ -1,7 +1,5 @@
 //! The evidence names the wrong response, and the other checks go on without it.
 
-use std::ops::Range;
-
 use mettle_checker::history::*;
 use mettle_checker::{Options, Report, Verdict, check};
 
@@ -39,7 +37,7 @@ fn corruptions(history: &History, record: &Record) -> Vec<(String, Response)> {
     all
 }
 
-fn corrupt(seeds: Range<u64>) {
+fn corrupt(seeds: impl Iterator<Item = u64> + Clone) {
     const PER_SEED: u64 = 12;
     let (mut illegal, mut missed) = (0, Vec::new());
     for seed in seeds.clone() {
@@ -68,7 +66,8 @@ fn corrupt(seeds: Range<u64>) {
 
 #[test]
 fn the_evidence_contains_the_corrupted_response() {
-    corrupt(0..30);
+    // Seed 147 corrupts the id of a grant. In seed 164, a wrong revision misplaces a write of unknown outcome.
+    corrupt((0..30).chain([147, 164]));
 }
 
 #[test]
