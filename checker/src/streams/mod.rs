@@ -9,12 +9,19 @@ use crate::history::{
 };
 use crate::model::Span;
 use crate::verdict::Violation;
-use crate::watch::is_auth;
 
 /// The name of the check on watcher creation.
 pub const CREATED: &str = "watch.created";
 /// The name of the check on watcher cancellation.
 pub const CANCELED: &str = "watch.canceled";
+
+/// The cancel reasons that occur only when auth is enabled.
+const AUTH: [&str; 4] = [
+    "etcdserver: revision of auth store is old",
+    "etcdserver: permission denied",
+    "etcdserver: invalid auth token",
+    "etcdserver: user name is empty",
+];
 
 /// A watcher and the responses that it received.
 #[derive(Clone, Debug)]
@@ -89,6 +96,11 @@ impl<'a> Watcher<'a> {
 /// Returns whether a response is a progress notification.
 pub fn is_progress(response: &WatchResponse) -> bool {
     response.events.is_empty() && !response.created && !response.canceled && !response.fragment
+}
+
+/// Returns whether a cancel reason is an auth error. etcd puts `rpc error: code = … desc =` before it.
+pub(crate) fn is_auth(reason: &str) -> bool {
+    AUTH.iter().any(|text| reason.contains(text))
 }
 
 /// Returns whether the server ended a watcher by itself. etcd then reserves the id until the client cancels it.

@@ -2,9 +2,8 @@
 //! checks that no response follows the cancellation.
 
 use super::context::{Found, WatcherCheck};
-use super::created::is_auth;
 use super::guarantee::WatchGuarantee;
-use crate::streams::{Arrival, CANCELED};
+use crate::streams::{Arrival, CANCELED, is_auth};
 use crate::verdict::Guarantee;
 
 pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {

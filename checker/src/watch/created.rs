@@ -9,19 +9,12 @@ use super::guarantee::WatchGuarantee;
 use crate::cluster_settings::ClusterSettings;
 use crate::display;
 use crate::history::{Blob, WatchCreateRequest};
-use crate::streams::{Arrival, CREATED, Refused, Watcher};
+use crate::streams::{Arrival, CREATED, Refused, Watcher, is_auth};
 use crate::verdict::{Guarantee, Violation};
 
 const DUPLICATE_ID: &str = "mvcc: duplicate watch ID provided on the WatchStream";
 const EMPTY_RANGE: &str = "mvcc: watcher range is empty";
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
-/// The cancel reasons that occur only when auth is enabled.
-const AUTH: [&str; 4] = [
-    "etcdserver: revision of auth store is old",
-    "etcdserver: permission denied",
-    "etcdserver: invalid auth token",
-    "etcdserver: user name is empty",
-];
 
 pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     name: CREATED,
@@ -30,11 +23,6 @@ pub(super) const GUARANTEE: WatchGuarantee = WatchGuarantee::of(Guarantee {
     needs_order: true,
     survives_inferred_start: true,
 });
-
-/// Returns whether a cancel reason is an auth error. etcd puts `rpc error: code = … desc =` before it.
-pub(crate) fn is_auth(reason: &str) -> bool {
-    AUTH.iter().any(|text| reason.contains(text))
-}
 
 /// Returns whether the requested key range is empty. An empty `key` means the smallest key.
 fn is_empty_range(request: &WatchCreateRequest) -> bool {

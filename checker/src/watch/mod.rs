@@ -34,7 +34,6 @@ mod unique;
 pub(crate) use check::{watches, watches_without_order};
 pub(crate) use context::Watched;
 pub(crate) use coverage::examined;
-pub(crate) use created::is_auth;
 pub(crate) use event::EVENT;
 pub(crate) use header::HEADER;
 pub(crate) use liveness::LIVE;
