@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use mettle_checker::history::{self, History, PlainOp, Record, Request, Response};
+use mettle_checker::history::{self, History, PlainOp, Record, Request};
 use mettle_checker::service::{
     self, Availability, Exemption, Impact, LeaderChange, Run, Scope, ServiceSettings,
 };
@@ -14,6 +14,7 @@ use mettle_scenarios::time::MILLISECOND;
 use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
+use super::late_streams::{noticed_late, noticed_slowly};
 use crate::client::notices_silence_ns;
 use crate::context::ledger::{numbers, of_member};
 use crate::outcome::{Outcome, RejoiningMember};
@@ -193,63 +194,6 @@ fn of_operator(model: &Model) -> Vec<Exemption> {
         periods.map(move |(member, time)| of_member(member, time, what, Impact::Outage))
     };
     kinds.into_iter().flat_map(of_kind).collect()
-}
-
-/// Exempts the streams that are found broken just after the clients' clocks were wrong, if there was another fault
-/// meanwhile. A slow clock delays the keepalive that detects a silent connection.
-fn noticed_slowly(
-    exemptions: &[Exemption],
-    records: &[Record],
-    settings: &ServiceSettings,
-) -> Vec<Exemption> {
-    let is_of_clock = |it: &&Exemption| it.cause.what.starts_with("clock_of_client ");
-    let mut late = Vec::new();
-    for Exemption { interval: slow, .. } in exemptions.iter().filter(is_of_clock) {
-        let noticed = slow.end..slow.end.saturating_add(settings.silence_ns);
-        let Some(cause) = exemptions.iter().filter(|it| !is_of_clock(it)).find(|it| {
-            it.interval.start < slow.end
-                && slow.start < it.interval.end.saturating_add(settings.silence_ns)
-        }) else {
-            continue;
-        };
-        let ends =
-            records.iter().filter(|it| noticed.contains(&it.call_ns) && is_broken_stream(it));
-        late.extend(ends.map(|it| Exemption {
-            scope: Scope::Streams(vec![it.member]),
-            interval: it.call_ns..it.call_ns,
-            ..cause.clone()
-        }));
-    }
-    late
-}
-
-fn is_broken_stream(record: &Record) -> bool {
-    matches!((&record.request, &record.response), (Request::WatchEnd(_), Some(Response::Error(_))))
-}
-
-/// Exempts a stream that is found broken when its client resumes reading, if there was a fault meanwhile.
-fn noticed_late(
-    exemptions: &[Exemption],
-    records: &[Record],
-    model: &Model,
-    settings: &ServiceSettings,
-) -> Vec<Exemption> {
-    let margin_ns = settings.silence_ns.max(settings.recovery_ns);
-    let late = |(member, unread): (Member, Range<u64>)| {
-        let noticed = unread.end..unread.end + settings.latency_ns;
-        records.iter().find(|it| {
-            is_broken_stream(it) && noticed.contains(&it.call_ns) && it.member == u64::from(member)
-        })?;
-        let cause = exemptions.iter().find(|Exemption { interval, .. }| {
-            interval.start < unread.end && unread.start < interval.end.saturating_add(margin_ns)
-        })?;
-        Some(Exemption {
-            scope: Scope::Streams(vec![member.into()]),
-            interval: unread.end..unread.end,
-            ..cause.clone()
-        })
-    };
-    model.periods(Impairment::Unread).into_iter().filter_map(late).collect()
 }
 
 /// Extends a slowdown that leaves a backlog of unanswered writes until a new write succeeds, up to a limit.

@@ -5,6 +5,7 @@ mod coverage;
 mod findings;
 pub mod invariant;
 mod known;
+mod late_streams;
 pub(crate) mod report_dir;
 pub mod responses;
 
