@@ -43,7 +43,7 @@ pub enum Impairment {
     Displaced,
     /// The operator has stopped it.
     Stopped,
-    /// A client is not reading its stream from the member, and so cannot notice that it has broken.
+    /// A client is not reading its stream from the member. Not recorded: a pause concerns only that stream.
     Unread,
     /// Its process has received an I/O error.
     IoError,

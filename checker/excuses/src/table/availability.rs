@@ -10,6 +10,11 @@ excuses! {
     INDIRECT_CLIENT: "indirect_client", Any, During, ["service."],
     test "sim/cluster/src/verdict/availability.rs" a_proxy_must_leave_a_dead_member;
 
+    /// A watch stream is found broken just after its client has paused reading it, or has had a slow clock, and a fault
+    /// occurred meanwhile. Only the end of that stream is excused.
+    LATE_NOTICE: "late_notice", Own, During, ["service.stream"],
+    test "sim/cluster/src/verdict/late_streams.rs" only_the_stream_that_was_not_read_may_end_late;
+
     /// The arbiter leads, and a data member may have missed more writes than an arbiter's log keeps.
     BEHIND_ARBITER: "behind_arbiter", Any, During, ["service."],
     test "sim/cluster/src/verdict/availability.rs" only_an_arbiter_that_has_overflowed_may_block_its_term;

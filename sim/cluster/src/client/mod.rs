@@ -87,8 +87,8 @@ pub(crate) use json_dialect::Dialect;
 use recorder::Recorder;
 pub(crate) use rpc::{Observe, Rpc};
 pub(crate) use transport::{Converted, Transport};
-pub(crate) use watch::Tap;
 pub use watch::{Act, TimedAct, WatchSession};
+pub(crate) use watch::{Pause, Tap, with_pauses};
 pub use watch_progress::{WatchOver, WatcherProgress};
 
 /// A deadline that is not sent, for a caller that limits several calls together with [`Client::within`].

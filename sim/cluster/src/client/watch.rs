@@ -1,5 +1,7 @@
 //! Runs one watch stream with its watchers, and records every response in the history.
 
+use std::ops::Range;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
@@ -8,7 +10,7 @@ use mettle_api::etcdserverpb::watch_client::WatchClient;
 use mettle_checker::history::{
     Request, StreamRef, WatchCancelRequest, WatchCreateRequest, WatchResponse,
 };
-use mettle_observe::model::Impairment;
+use mettle_observe::model::Model;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 use tokio::sync::{Notify, mpsc};
@@ -53,6 +55,18 @@ pub(crate) struct Tap {
     pub(crate) on_response: Box<dyn Fn(&WatchResponse) + Send + Sync>,
     /// Each notification sends a progress request.
     pub(crate) progress: Notify,
+}
+
+/// An interval in which a client did not read a stream, and so could not notice that it had broken.
+#[derive(Clone)]
+pub(crate) struct Pause {
+    pub(crate) stream: u64,
+    pub(crate) time: Range<u64>,
+}
+
+/// Gives `access` the pauses of the run's clients.
+pub(crate) fn with_pauses<T>(model: &Model, access: impl FnOnce(&mut Vec<Pause>) -> T) -> T {
+    access(&mut model.shared(Mutex::default).lock().expect("no holder panics"))
 }
 
 /// An action on a watch stream, scheduled for a given time.
@@ -237,8 +251,8 @@ impl OpenStream<'_> {
                 let from_ns = self.now_ns();
                 self.client.pause(for_ns.min(left_ns)).await;
                 if let Some(model) = &self.client.model {
-                    model.impair(self.on.member, Impairment::Unread, from_ns);
-                    model.restore(self.on.member, Impairment::Unread, self.now_ns());
+                    let pause = Pause { stream: self.on.stream, time: from_ns..self.now_ns() };
+                    with_pauses(model, |all| all.push(pause));
                 }
             }
             #[cfg(madsim)]

@@ -14,7 +14,7 @@ use mettle_scenarios::time::MILLISECOND;
 use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
-use super::late_streams::{noticed_late, noticed_slowly};
+use super::late_streams;
 use crate::client::notices_silence_ns;
 use crate::context::ledger::{numbers, of_member};
 use crate::outcome::{Outcome, RejoiningMember};
@@ -64,8 +64,7 @@ pub(super) fn service_of(
         outcome.newcomers.iter().filter_map(|one| joins_late(one, *end_ns)).collect();
     let ends: Vec<Exemption> = stops.iter().chain(&late).map(end).collect();
     exemptions.extend(ends);
-    exemptions.extend(noticed_late(&exemptions, &history.records, model, &settings));
-    exemptions.extend(noticed_slowly(&exemptions, &history.records, &settings));
+    let records = late_streams::without_excused(&history.records, &exemptions, model, &settings);
     let mut exemptions = counted(model, &table::HINDERED_MEMBER, exemptions);
     let latency = spec.network.longest_latency();
     let slow =
@@ -105,7 +104,7 @@ pub(super) fn service_of(
         return Availability::default();
     }
     let run = Run {
-        records: &history.records,
+        records: &records,
         calls: &outcome.calls,
         members: spec.members.into(),
         exemptions: &exemptions,
