@@ -7,7 +7,8 @@ use std::path::Path;
 use mettle_checker::anomaly;
 use mettle_excuses::Release;
 use mettle_reports::verdict::{Finding, Status, Verdict};
-use mettle_scenarios::{checks, fault};
+use mettle_scenarios::{checks, fault, file};
+use serde_json::Value;
 
 use crate::Circumstances;
 
@@ -40,7 +41,13 @@ pub fn draft(report: &Path, verdict: &Verdict, finding: &Finding, with_others: b
 
 fn signature(report: &Path, verdict: &Verdict, finding: &Finding) -> String {
     let Circumstances { request, mut actions } = Circumstances::of(report, verdict, finding);
-    actions.retain(|it| fault::named(it).is_some());
+    let plan = file::read_text(&report.join("plan.json")).ok().and_then(|it| it.parse().ok());
+    let plan = plan.unwrap_or_default();
+    // A signature matches only the faults that fired before the violation.
+    let at_ns = finding.at_ns.unwrap_or(u64::MAX);
+    actions.retain(|it| {
+        fault::named(it).is_some() && first_planned_ns(&plan, it).is_none_or(|ns| ns <= at_ns)
+    });
     let (check, message) = (checks::id(&finding.checker), toml::Value::from(pattern(finding)));
     let mut text = format!("\n[[failure.signature]]\ncheck = \"{check}\"\nmessage = {message}\n");
     for (key, tags) in [("request", request), ("actions", actions)] {
@@ -49,6 +56,12 @@ fn signature(report: &Path, verdict: &Verdict, finding: &Finding) -> String {
         }
     }
     text
+}
+
+/// Returns the earliest time at which a plan lets a fault of this kind start (ns).
+fn first_planned_ns(plan: &Value, kind: &str) -> Option<u64> {
+    let of_kind = plan["faults"].as_array()?.iter().filter(|it| it["fault"]["kind"] == kind);
+    of_kind.filter_map(|it| it["at_ns"].as_u64()).min()
 }
 
 /// Returns the first line of a finding's message, with `*` for what varies between runs.
