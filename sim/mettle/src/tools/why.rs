@@ -39,23 +39,24 @@ impl Continuations for Futures<'_> {
         futures: usize,
         goes_on: fn(bool) -> bool,
     ) -> Result<Option<u64>, Problem> {
-        if self.is_over(1.0) {
-            return Ok(None);
-        }
+        // Returns `None` once the time is up.
         let work = |number| {
+            if self.limits.is_past(1.0) {
+                return Ok(None);
+            }
             let judged = self.runner.run(&Job {
                 fork: Some(Fork { at_ns, number }),
                 ..self.runner.job(plan.clone())
             })?;
-            Ok(finding(&judged.verdict.findings, &self.bucket).is_some())
+            Ok(Some(finding(&judged.verdict.findings, &self.bucket).is_some()))
         };
-        let (mut failing, mut last) = (0, Ok(true));
+        let (mut failing, mut last) = (0, Ok(Some(true)));
         pool::in_order(1..=futures as u64, pool::cores(), work, Result::is_err, |fails| {
-            failing += u64::from(matches!(fails, Ok(true)));
+            failing += u64::from(matches!(fails, Ok(Some(true))));
             last = fails;
-            last.as_ref().is_ok_and(|fails| goes_on(*fails))
+            last.as_ref().is_ok_and(|fails| fails.is_some_and(goes_on))
         });
-        last.map(|_| Some(failing))
+        last.map(|last| last.map(|_| failing))
     }
 
     fn is_over(&self, share: f64) -> bool {

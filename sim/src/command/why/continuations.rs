@@ -67,21 +67,27 @@ impl Continuations for Futures {
         if self.is_over(1.0) {
             return Ok(None);
         }
-        let left = self.limits.left();
         self.bar.set_message(format!("{:.3} s", at_ns as f64 / 1e9));
         let (bucket, bar, runs) = (&self.bucket, &self.bar, &mut self.runs);
-        let (mut failing, mut error) = (0, None);
+        let (mut failing, mut error, mut is_cut_short) = (0, None, false);
         pool::each(
             1..=futures as u64,
             self.jobs,
             |number| {
+                if self.limits.is_past(1.0) {
+                    return Ok(None);
+                }
                 let mut job = RunJob::by(self.program, plan.clone());
                 job.fork = Some(Fork { at_ns, number });
-                job.seconds = Some(left.as_secs() + 1);
+                job.seconds = Some(self.limits.left().as_secs() + 1);
                 let judged = parent::run_judged(&job).0?;
-                Ok(finding(&judged.verdict.findings, bucket).is_some())
+                Ok(Some(finding(&judged.verdict.findings, bucket).is_some()))
             },
-            |_, fails: Result<bool, HarnessError>| {
+            |_, fails: Result<Option<bool>, HarnessError>| {
+                let Some(fails) = fails.transpose() else {
+                    is_cut_short = true;
+                    return false;
+                };
                 bar.inc(1);
                 *runs += 1;
                 match fails {
@@ -97,7 +103,7 @@ impl Continuations for Futures {
             },
         );
         match error {
-            None => Ok(Some(failing)),
+            None => Ok((!is_cut_short).then_some(failing)),
             Some(_) if self.is_over(1.0) => Ok(None),
             Some(cause) => Err(cause),
         }
