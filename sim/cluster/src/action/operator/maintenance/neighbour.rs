@@ -29,7 +29,8 @@ use crate::target::DrillSettings;
 
 /// The neighbour's machine. It is below those of the drills.
 const MACHINE: Member = Member::new(30);
-const KEY: &str = "neighbour";
+/// A reserved key, because a member that has joined the neighbour passes the workload's deletes on to it.
+const KEY: &str = "!neighbor";
 const CALL_NS: u64 = 3 * SECOND;
 
 const BESIDE: Scheduling = Scheduling { prepare, ..Scheduling::CONCURRENT };
