@@ -236,19 +236,26 @@ async fn open(
     header.revision = header.revision.max(cache.written());
     let cursor =
         cache.watch(range.clone(), if start == 0 { header.revision + 1 } else { start }).ok()?;
-    let key = range.key.clone();
     let current = check(Arc::clone(caller), range, Consistency::Linearizable).await.ok()?;
-    if (1..current).contains(&start) {
-        // The cache does not learn of compactions. This read fails if one has passed the start.
-        let read =
-            pb::RangeRequest { key, revision: start, count_only: true, ..Default::default() };
-        caller.state.timed(KvClient::new(Upstream(Arc::clone(caller))).range(read)).await.ok()?;
+    if (1..current).contains(&start) && !is_start_retained(caller, create).await {
+        return None;
     }
     if planted!("written_survives_restore") {
         return Some((header, cursor));
     }
     // A cache that is ahead of the cluster has yet to notice a restore.
     (header.revision <= current).then_some((header, cursor))
+}
+
+/// Returns whether the cluster confirms that it still has a watcher's start revision. The cache does not learn of
+/// compactions.
+pub(super) async fn is_start_retained(
+    caller: &Arc<Caller>,
+    create: &pb::WatchCreateRequest,
+) -> bool {
+    let (key, revision) = (range(create).key, create.start_revision);
+    let read = pb::RangeRequest { key, revision, count_only: true, ..Default::default() };
+    caller.state.timed(KvClient::new(Upstream(Arc::clone(caller))).range(read)).await.is_ok()
 }
 
 /// Queues the events of `batch` as the watcher has requested them, and returns their number.

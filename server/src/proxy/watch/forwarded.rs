@@ -20,6 +20,7 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
+use super::cached::is_start_retained;
 use super::session::{Cursors, Session, Watcher, range, reason, response, unauthorized};
 use crate::api::Refusal;
 use crate::planted;
@@ -126,6 +127,13 @@ fn ended() -> Status {
 
 fn revision(event: &Event) -> i64 {
     event.kv.as_ref().map_or(0, |kv| kv.mod_revision)
+}
+
+/// Returns the request of the earliest watcher that starts before `revision` and has had only its confirmation.
+fn oldest_unserved(session: &Session, revision: i64) -> Option<&pb::WatchCreateRequest> {
+    let unserved = session.watchers.values().filter(|it| it.next == it.request.start_revision);
+    let past = unserved.filter(|it| (1..revision).contains(&it.next));
+    past.min_by_key(|it| it.next).map(|it| &it.request)
 }
 
 impl Forwarded {
@@ -324,7 +332,15 @@ impl Forwarded {
             Some((*id, cache.watch(range(&it.request), it.next).ok()?))
         };
         let cursors: Option<Cursors> = session.watchers.iter().map(cursor).collect();
-        let Some(mut cursors) = cursors.filter(|_| restores == self.restores) else {
+        let mut cursors = cursors.filter(|_| restores == self.restores);
+        // The cluster confirms a watcher before it cancels it as compacted, so that response may still be in flight.
+        if let Some(oldest) = oldest_unserved(session, self.header.revision)
+            && cursors.is_some()
+            && !is_start_retained(&session.caller, oldest).await
+        {
+            cursors = None;
+        }
+        let Some(mut cursors) = cursors else {
             // Only a progress notification shows how far a watcher without events has got.
             self.trusts_progress =
                 self.trusts_progress || cache.trusts_progress_of(self.header.member_id).await;
