@@ -95,11 +95,18 @@ impl FileContents {
         self.cached.len()
     }
 
-    pub(super) fn change(&mut self, ordinal: u64, issued_ns: u64, change: Change) {
+    /// `sector_bytes` is the size of the device's sectors.
+    pub(super) fn change(
+        &mut self,
+        ordinal: u64,
+        issued_ns: u64,
+        change: Change,
+        sector_bytes: u64,
+    ) {
         self.cached.apply(&change);
         self.forgotten = false;
         self.was_emptied |= matches!(change, Change::SetLen(0));
-        let change = self.with_redirtied_bytes(change);
+        let change = self.with_redirtied_bytes(change, sector_bytes);
         if !self.damaged.is_empty() {
             self.replace_damage(&change);
         }
@@ -111,13 +118,13 @@ impl FileContents {
 
     /// Linux writes back whole sectors at least, so a write also saves what a failed sync left in them. Mettle's
     /// server must not rely on that, so dense files are exempt.
-    fn with_redirtied_bytes(&self, change: Change) -> Change {
+    fn with_redirtied_bytes(&self, change: Change, sector_bytes: u64) -> Change {
         let is_write = matches!(&change, Change::Write { bytes, .. } if !bytes.is_empty());
         if !(is_write && self.diverged && self.cached.sparse().is_some()) {
             return change;
         }
         let Range { start, end } = change.replaced();
-        let sectors = start / SECTOR * SECTOR..end.next_multiple_of(SECTOR);
+        let sectors = start / sector_bytes * sector_bytes..end.next_multiple_of(sector_bytes);
         Change::Write { offset: sectors.start, bytes: self.cached.read(sectors).into() }
     }
 
@@ -260,11 +267,14 @@ mod tests {
 
     #[test]
     fn an_append_saves_only_its_own_sector_of_a_failed_sync() {
-        let mut file = FileContents::new(FileClass::Wal, Data::Sparse(Box::default()));
-        file.change(1, 0, Change::Write { offset: SECTOR - 2, bytes: b"abcd".to_vec().into() });
-        file.forget_unsynced(0);
-        file.change(2, 0, Change::Write { offset: SECTOR + 2, bytes: b"e".to_vec().into() });
-        file.sync(3);
-        assert_eq!(file.durable.read(SECTOR - 2..2 * SECTOR), b"\0\0cde");
+        let write = |offset, bytes: &[u8]| Change::Write { offset, bytes: bytes.to_vec().into() };
+        for (sector_bytes, durable) in [(SECTOR, b"\0\0cde"), (4096, b"abcde")] {
+            let mut file = FileContents::new(FileClass::Wal, Data::Sparse(Box::default()));
+            file.change(1, 0, write(SECTOR - 2, b"abcd"), sector_bytes);
+            file.forget_unsynced(0);
+            file.change(2, 0, write(SECTOR + 2, b"e"), sector_bytes);
+            file.sync(3);
+            assert_eq!(file.durable.read(SECTOR - 2..2 * SECTOR), durable);
+        }
     }
 }

@@ -166,7 +166,7 @@ impl Volume {
             if self.flavor == Flavor::Memory {
                 contents.cached.apply(&change);
             } else {
-                contents.change(ordinal, at_ns, change);
+                contents.change(ordinal, at_ns, change, self.sector_bytes);
             }
         }
     }
