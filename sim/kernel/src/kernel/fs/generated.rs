@@ -49,14 +49,21 @@ const FILES: [(&str, Text); 21] = [
 ];
 
 const SELF: &str = "/proc/self";
-const OF_PROCESS: [&str; 9] =
-    ["cmdline", "comm", "cwd", "exe", "fd", "stat", "statm", "status", "task"];
+const OF_PROCESS: [&str; 10] =
+    ["auxv", "cmdline", "comm", "cwd", "exe", "fd", "stat", "statm", "status", "task"];
 /// The size and the resident part that every process reports, in pages. The real ones would differ between runs.
 const PAGES: [u64; 2] = [16_384, 4096];
 
 /// Returns the paths that belong to no process.
 pub(super) fn paths<'a>() -> impl Iterator<Item = &'a str> {
     LINKS.iter().map(|it| it.0).chain(FILES.iter().map(|it| it.0)).chain([SELF])
+}
+
+/// Returns the entries that describe the machine. Runtimes that bypass libc, such as rustix, read them here.
+fn auxiliary_vector() -> Vec<u8> {
+    let ticks_per_second = SECOND / TICK_NS;
+    let words = [libc::AT_PAGESZ, 4096, libc::AT_CLKTCK, ticks_per_second, libc::AT_NULL, 0];
+    words.into_iter().flat_map(u64::to_ne_bytes).collect()
 }
 
 fn cpu_list(_: &mut Sys) -> String {
@@ -134,6 +141,7 @@ impl Sys<'_> {
                 return link(String::from_utf8_lossy(&self.working_directory(id).ok()?).into());
             }
             "cmdline" => return Some(Outside::Generated(self.processes[id].program.1.clone())),
+            "auxv" => return Some(Outside::Generated(auxiliary_vector())),
             "comm" => self.processes[id].name().to_owned(),
             "stat" => self.stat_line(id),
             "statm" => format!("{} {} 0 0 0 0 0", PAGES[0], PAGES[1]),
