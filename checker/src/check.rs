@@ -3,6 +3,7 @@
 
 use std::cell::LazyCell;
 
+use crate::accepted::Accepted;
 use crate::anomaly;
 use crate::assumptions::assumptions;
 use crate::blame;
@@ -48,13 +49,27 @@ pub fn examine(history: &History, options: &Options) -> Examination {
 impl Releases {
     /// Like [`examine`], but excuses the known deviations of these releases.
     pub fn examine(&self, history: &History, options: &Options) -> Examination {
-        let mut examination = check_and_blame(history, options, self);
+        self.examine_accepting(history, options, None)
+    }
+
+    pub(crate) fn examine_accepting(
+        &self,
+        history: &History,
+        options: &Options,
+        accepted: Option<&Accepted<'_>>,
+    ) -> Examination {
+        let mut examination = check_and_blame(history, options, self, accepted);
         history.records.iter().for_each(|record| self.count(record, examination.skipped.uses()));
         examination
     }
 }
 
-fn check_and_blame(history: &History, options: &Options, releases: &Releases) -> Examination {
+fn check_and_blame(
+    history: &History,
+    options: &Options,
+    releases: &Releases,
+    accepted: Option<&Accepted<'_>>,
+) -> Examination {
     let needed = needed_bytes(history);
     if let Some(verdict) = precheck(history, needed, options) {
         let checks = vec![Check { name: ASSUMPTIONS, verdict, examined: 0 }];
@@ -63,14 +78,16 @@ fn check_and_blame(history: &History, options: &Options, releases: &Releases) ->
     let budget = Budget::left(options, needed);
     let spare = budget.memory_bytes >= needed;
     let (store, inferred) = initial_store(history);
-    let setup =
-        Setup { options, releases, budget, inferred: inferred.as_ref(), spare, is_trial: false };
+    let inferred = inferred.as_ref();
+    let setup = Setup { options, releases, accepted, budget, inferred, spare, is_trial: false };
     let mut found = run_checks(history, store, setup);
     if spare {
         let start = LazyCell::new(|| initial_store(history).0);
         let trial = |reduced: &History, steps| {
             let budget = Budget::left(options, 2 * needed).at_most(steps);
-            run_checks(reduced, Store::clone(&start), Setup { budget, is_trial: true, ..setup })
+            let scratch = accepted.map(Accepted::scratch);
+            let setup = Setup { budget, accepted: scratch.as_ref(), is_trial: true, ..setup };
+            run_checks(reduced, Store::clone(&start), setup)
         };
         blame::review(history, &mut found, &trial, budget.brief_steps);
     }
@@ -86,6 +103,7 @@ fn check_and_blame(history: &History, options: &Options, releases: &Releases) ->
 struct Setup<'a> {
     options: &'a Options,
     releases: &'a Releases,
+    accepted: Option<&'a Accepted<'a>>,
     budget: Budget,
     /// Set if the history does not specify the initial store, so that it had to be inferred.
     inferred: Option<&'a InferredStore>,
@@ -134,6 +152,7 @@ fn run_checks(history: &History, mut store: Store, setup: Setup<'_>) -> Findings
     let asked = CheckInputs { case, setup, without_search: &without_search };
     match case.ops(&ends) {
         Ok(mut ops) => {
+            ops.accepted = setup.accepted;
             ops.timelines = has_timelines.then(|| known.scope(&timelines));
             // A violation may be due to a wrongly inferred store, so it must not stop the search.
             if inferred.is_none() {

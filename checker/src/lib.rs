@@ -16,6 +16,7 @@
 //! The checker shares no code with the server under test. It checks the operations that clients
 //! recorded ([`history`]) against its own model of etcd ([`model`]).
 
+mod accepted;
 pub mod access;
 pub mod anomaly;
 mod assumptions;

@@ -15,8 +15,8 @@ pub struct Excuse {
     pub interval: Interval,
     /// A failure's error must contain one of these, in any letter case. Each is a check's id, or part of a message.
     pub errors: &'static [&'static str],
-    /// For a server's known deviation, the releases of etcd that have it.
-    pub releases: Option<Range<Release>>,
+    /// For a server's known deviation, the releases of etcd that have it. Only a fix ends a range.
+    pub releases: Option<&'static [Range<Release>]>,
     /// The file and the name of a test in which a failure just outside the scope is not excused.
     pub test: (&'static str, &'static str),
 }
@@ -44,6 +44,9 @@ pub enum Interval {
 pub struct Release(pub u32, pub u32, pub u32);
 
 impl Release {
+    /// The end of the range of a bug that has no fix.
+    pub const UNFIXED: Release = Release(u32::MAX, 0, 0);
+
     /// Parses a version such as `3.7`, `v3.7.1` or `3.7.0-rc.1`.
     pub fn parse(version: &str) -> Option<Release> {
         let numbers = version.strip_prefix('v').unwrap_or(version).split(['-', '+']).next()?;
@@ -121,10 +124,9 @@ impl Excuse {
         (self.members == Members::Any || cause.member == failure.member)
             && cause.time.start <= *failure.time.end()
             && *failure.time.start() < end_ns
-            && self
-                .releases
-                .as_ref()
-                .is_none_or(|all| cause.release.is_some_and(|it| all.contains(&it)))
+            && self.releases.is_none_or(|ranges| {
+                cause.release.is_some_and(|release| ranges.iter().any(|it| it.contains(&release)))
+            })
             && self.errors.iter().any(has)
     }
 }

@@ -30,7 +30,7 @@ fn all() -> impl Iterator<Item = &'static Excuse> {
 fn each_entry_covers_nothing_outside_its_scope() {
     for excuse in all() {
         let (name, error) = (excuse.name, excuse.errors[0]);
-        let release = excuse.releases.as_ref().map(|it| it.start);
+        let release = excuse.releases.map(|ranges| ranges[0].start);
         let cause = Cause { member: 1, time: 10..20, release };
         let covers =
             |member: u64, at_ns, error| excuse.covers(&cause, &Failure::at(member, at_ns, error));
@@ -42,7 +42,7 @@ fn each_entry_covers_nothing_outside_its_scope() {
         };
         assert!(covers(1, end_ns - 1, error) && !covers(1, end_ns, error), "{name}");
         assert!(!covers(1, 10, "something else"), "{name}");
-        if let Some(releases) = &excuse.releases {
+        for releases in excuse.releases.into_iter().flatten() {
             for release in [None, Some(Release(2, 3, 8)), Some(releases.end)] {
                 let cause = Cause { release, ..cause.clone() };
                 assert!(!excuse.covers(&cause, &Failure::at(1_u64, 10, error)), "{name}");
@@ -93,7 +93,11 @@ fn row(excuse: &Excuse) -> String {
         (Members::Any, None) => "all".to_owned(),
         (members, Some(releases)) => {
             let whose = if members == Members::Own { "one that runs" } else { "all, if one runs" };
-            format!("{whose} etcd {} or later, before {}", releases.start, releases.end)
+            let ranges = releases.iter().map(|range| match range.end {
+                Release::UNFIXED => format!("{} or later", range.start),
+                fix => format!("{} to before {fix}", range.start),
+            });
+            format!("{whose} etcd {}", ranges.collect::<Vec<_>>().join(", or "))
         }
     };
     let interval = match excuse.interval {

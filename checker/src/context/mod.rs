@@ -15,13 +15,16 @@ use std::ops::{Range, RangeInclusive};
 use mettle_excuses::{Cause, Excuse, Failure, Uses, table};
 use serde::{Deserialize, Serialize};
 
+use crate::accepted::Accepted;
 use crate::access::{self, AccessHistory};
 use crate::epochs::{self, Reset};
 use crate::header::headers;
 use crate::history::{Blob, History, Outcome, PlainOp, Record, Response};
 use crate::rejection::refusals;
 use crate::skipped::Skip;
-use crate::{Check, ClusterSettings, Examination, Options, Releases, Report, Skipped, Verdict};
+use crate::{
+    Check, ClusterSettings, Examination, Options, Releases, Report, Skipped, Verdict, Violation,
+};
 pub use epoch::{Epoch, Outsider};
 pub use wire_forms::WireForms;
 
@@ -94,15 +97,42 @@ impl Context {
         history: &History,
         options: &Options,
     ) -> (Examination, BTreeMap<&'static str, u64>) {
+        self.check_with(history, options, None)
+    }
+
+    /// Like [`Context::check`], but a watcher's checks continue after each violation that `accepts`. Also returns those.
+    #[doc(hidden)]
+    pub fn check_accepting(
+        &self,
+        history: &History,
+        options: &Options,
+        accepts: &dyn Fn(&Violation) -> bool,
+    ) -> (Examination, BTreeMap<&'static str, u64>, Vec<Violation>) {
+        let explained = |mut violation: Violation| {
+            self.sent.explain_one(&mut violation, &history.records);
+            violation
+        };
+        let decide = |violation: &Violation| accepts(&explained(violation.clone()));
+        let accepted = Accepted::new(&decide);
+        let (examination, times) = self.check_with(history, options, Some(&accepted));
+        (examination, times, accepted.into_violations().into_iter().map(explained).collect())
+    }
+
+    fn check_with(
+        &self,
+        history: &History,
+        options: &Options,
+        accepted: Option<&Accepted<'_>>,
+    ) -> (Examination, BTreeMap<&'static str, u64>) {
         let (mut report, mut times) = (access::empty_report(), BTreeMap::new());
         let mut skipped = Skipped::default();
         if self.epochs.iter().all(Epoch::is_whole_run) {
-            Examination { report, skipped } = self.examine(history, options);
+            Examination { report, skipped } = self.examine(history, options, accepted);
         } else {
             for part in
                 (0..self.epochs.len()).filter_map(|it| epoch::history(history, &self.epochs, it))
             {
-                let part = self.examine(&part, options);
+                let part = self.examine(&part, options, accepted);
                 skipped.merge(&part.skipped);
                 merge(&mut report, part.report);
             }
@@ -170,7 +200,12 @@ impl Context {
     }
 
     /// Checks one epoch.
-    fn examine(&self, history: &History, options: &Options) -> Examination {
+    fn examine(
+        &self,
+        history: &History,
+        options: &Options,
+        accepted: Option<&Accepted<'_>>,
+    ) -> Examination {
         let (mut within, mut uses) = (*options, Uses::default());
         within.cluster = self.settings(options);
         // `check` decides about each error of an alarm.
@@ -190,7 +225,7 @@ impl Context {
             within.lease_tolerance_ns =
                 within.lease_tolerance_ns.saturating_add(self.clock_gain_ns);
         }
-        let mut examination = self.releases.examine(history, &within);
+        let mut examination = self.releases.examine_accepting(history, &within, accepted);
         examination.skipped.uses().merge(&uses);
         if has_new_ids && !self.replaced_from_ns.is_empty() {
             add_alone(&mut examination.report, self.check_kept_ids(history));

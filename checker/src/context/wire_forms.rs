@@ -51,17 +51,22 @@ impl WireForms {
     pub fn explain(&self, report: &mut Report, records: &[Record]) {
         let verdicts = report.checks.iter_mut().map(|it| &mut it.verdict);
         for verdict in verdicts.chain([&mut report.verdict]) {
-            let Verdict::Broken(violation) = verdict else { continue };
-            let evidence =
-                violation.evidence.iter().filter_map(|id| records.iter().find(|it| it.id == *id));
-            let requests = evidence.filter(|it| {
-                let op = it.request.op();
-                (op.is_operation() || op == Op::WatchCreate) && !self.of(it).is_empty()
-            });
-            for record in requests.take(NAMED_MAX) {
-                let forms = self.of(record).join(", ");
-                let _ = write!(violation.reason, "; {} was sent via {forms}", describe(record));
+            if let Verdict::Broken(violation) = verdict {
+                self.explain_one(violation, records);
             }
+        }
+    }
+
+    pub(super) fn explain_one(&self, violation: &mut crate::Violation, records: &[Record]) {
+        let evidence =
+            violation.evidence.iter().filter_map(|id| records.iter().find(|it| it.id == *id));
+        let requests = evidence.filter(|it| {
+            let op = it.request.op();
+            (op.is_operation() || op == Op::WatchCreate) && !self.of(it).is_empty()
+        });
+        for record in requests.take(NAMED_MAX) {
+            let forms = self.of(record).join(", ");
+            let _ = write!(violation.reason, "; {} was sent via {forms}", describe(record));
         }
     }
 

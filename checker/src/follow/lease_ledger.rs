@@ -311,7 +311,7 @@ fn misses(record: &Record) -> Vec<i64> {
             vec![lease.id]
         }
         (Request::LeaseTimeToLive(lease), Some(Response::LeaseTimeToLive(answer)))
-            if answer.ttl < 0 =>
+            if answer.is_missing() =>
         {
             vec![lease.id]
         }

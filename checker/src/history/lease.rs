@@ -97,6 +97,13 @@ pub struct LeaseTimeToLiveResponse {
     pub keys: Vec<Blob>,
 }
 
+impl LeaseTimeToLiveResponse {
+    /// Returns whether the lease was not found. An overdue lease has a negative TTL too, but keeps its granted one.
+    pub(crate) fn is_missing(&self) -> bool {
+        self.ttl < 0 && self.granted_ttl == 0
+    }
+}
+
 /// A request to list all leases.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]

@@ -49,8 +49,13 @@ impl Check<'_, '_> {
             }
             (Request::LeaseTimeToLive(request), Some(Response::LeaseTimeToLive(answer))) => {
                 about(request.id, answer.id, record)?;
-                if answer.ttl < 0 {
+                if answer.is_missing() {
                     return self.absent(request.id, record);
+                }
+                if answer.ttl < 0 && !self.may_have_expired(request.id, record) {
+                    let what =
+                        format!("{}, {}, found the lease overdue", asked(record), at(record));
+                    return self.was_there(what, request.id, record);
                 }
                 if !request.keys && !answer.keys.is_empty() {
                     let what = format!(
@@ -129,28 +134,32 @@ impl Check<'_, '_> {
     }
 
     fn may_be_absent(&self, id: i64, record: &Record) -> bool {
-        let Some(lease) = self.leases.all.get(&id) else { return true };
-        // Ignore operations called after this record returned: they cannot have affected it.
-        let in_time = |other: &Record| Some(other.call_ns) <= record.return_ns;
-        let mut grants = lease.grants.iter().copied().filter(|grant| in_time(grant));
-        let (Some(grant), None, false) = (grants.next(), grants.next(), lease.old) else {
-            return true;
-        };
-        if grant.outcome != Outcome::Ok || grant.return_ns >= Some(record.call_ns) {
-            return true;
-        }
-        if self.alive_after(lease, record).is_some() {
-            return false;
-        }
-        let renewals = lease
-            .renewals
-            .iter()
-            .copied()
-            .filter(|(renewal, _)| in_time(renewal) && lease.grant_for(renewal).is_some());
+        let Some((lease, _)) = self.only_grant(id, record) else { return true };
+        let is_revoked = lease.revocations.iter().any(|end| Some(end.call_ns) <= record.return_ns);
+        self.alive_after(lease, record).is_none()
+            && (is_revoked || self.may_have_expired(id, record))
+    }
+
+    /// Returns a lease and its grant, if exactly one can have affected `record`, and that was acknowledged before it.
+    fn only_grant(&self, id: i64, record: &Record) -> Option<(&Lease<'_>, &Record)> {
+        let lease = self.leases.all.get(&id).filter(|lease| !lease.old)?;
+        let mut grants =
+            lease.grants.iter().copied().filter(|grant| Some(grant.call_ns) <= record.return_ns);
+        let (Some(grant), None) = (grants.next(), grants.next()) else { return None };
+        (grant.outcome == Outcome::Ok && grant.return_ns < Some(record.call_ns))
+            .then_some((lease, grant))
+    }
+
+    /// Returns whether a lease's time may have run out by the time that `record` returned.
+    fn may_have_expired(&self, id: i64, record: &Record) -> bool {
+        let Some((lease, grant)) = self.only_grant(id, record) else { return true };
+        let renewals = lease.renewals.iter().copied().filter(|(renewal, _)| {
+            Some(renewal.call_ns) <= record.return_ns && lease.grant_for(renewal).is_some()
+        });
         let alone = Lease { grants: vec![grant], renewals: renewals.collect(), ..Lease::default() };
-        let expired = alone.expires(self.tolerance_ns);
-        let ended = lease.revocations.iter().any(|end| in_time(end));
-        ended || expired.is_some_and(|expiry| Some(expiry.at_ns) <= record.return_ns)
+        alone
+            .expires(self.tolerance_ns)
+            .is_some_and(|expiry| Some(expiry.at_ns) <= record.return_ns)
     }
 
     /// Returns a record called after `record` returned that proves the same lease still existed.

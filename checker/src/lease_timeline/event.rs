@@ -91,8 +91,7 @@ pub(super) fn of_record(record: &Record, tolerance_ns: u64, mut found: impl FnMu
             add(lease.id, Kind::Renew(promise(lease.ttl)), (gap, i64::MAX));
         }
         (_, Some(Response::LeaseKeepAlive(lease))) => add(lease.id, Kind::Absent, (gap, i64::MAX)),
-        // With a granted TTL, a negative remainder is etcd's answer for an overdue lease.
-        (_, Some(Response::LeaseTimeToLive(lease))) if lease.ttl < 0 && lease.granted_ttl == 0 => {
+        (_, Some(Response::LeaseTimeToLive(lease))) if lease.is_missing() => {
             add(lease.id, Kind::Absent, ANYWHERE);
         }
         (Request::Put(put), Some(Response::Put(_))) => {

@@ -35,6 +35,8 @@ pub(crate) struct Ops<'a> {
     /// The lease timelines that an order must fit.
     pub(crate) timelines: Option<Scope<'a>>,
     pub(crate) other_checks: Option<&'a dyn OtherChecks>,
+    /// The watch violations that do not end the checks of their watcher.
+    pub(crate) accepted: Option<&'a crate::accepted::Accepted<'a>>,
     /// Which response fields the history records.
     pub(crate) recorded: RecordedFields,
     /// The revision of the store before the first operation.
@@ -95,6 +97,7 @@ impl<'a> Ops<'a> {
             attached: None,
             timelines: None,
             other_checks: None,
+            accepted: None,
             skipped: RefCell::default(),
             recorded: RecordedFields::of(&history.origin),
             base: judged_range.base,

@@ -30,7 +30,7 @@ pub(super) fn reason(request: &Request, text: &str, settings: &ClusterSettings) 
         "etcdserver: lease already exists" => {
             if_so(matches!(request, Request::LeaseGrant(grant) if grant.id != 0))
         }
-        "etcdserver: mvcc: database space exceeded" if writes(request) => {
+        "etcdserver: mvcc: database space exceeded" if needs_space(request) => {
             Reason::Setting { option: "quota", believed: settings.quota }
         }
         "etcdserver: mvcc: database space exceeded" | "etcdserver: invalid sort option" => {
@@ -62,9 +62,10 @@ fn names_lease(request: &Request) -> bool {
     request.op().is_lease() || request.lease_puts().next().is_some()
 }
 
-/// Returns whether etcd checks the storage quota before accepting the request.
-fn writes(request: &Request) -> bool {
-    matches!(request, Request::Put(_) | Request::Txn(_) | Request::LeaseGrant(_))
+/// Returns whether the request may grow the store, so that the quota applies to it.
+fn needs_space(request: &Request) -> bool {
+    matches!(request, Request::LeaseGrant(_))
+        || request.ops().any(|op| matches!(op, PlainOp::Put(_)))
 }
 
 /// Describes why a request is invalid, as a clause of a violation message.

@@ -15,27 +15,31 @@ impl WatcherCheck<'_, '_> {
     /// Checks that the watcher received every watched change, no others, and that each event matches its write.
     pub(super) fn along(&self) -> Found<Position> {
         let mut position = Position { done: self.watcher.start.saturating_sub(1), open: false };
-        header::reached(self, self.watcher.created)?;
-        compacted::not_compacted(self)?;
+        self.unless_accepted(header::reached(self, self.watcher.created))?;
+        self.unless_accepted(compacted::not_compacted(self))?;
         for group in self.watcher.groups() {
             let arrival = group[0];
             let response = arrival.response;
-            group.iter().try_for_each(|part| header::reached(self, *part))?;
+            for part in group {
+                self.unless_accepted(header::reached(self, *part))?;
+            }
             if response.canceled && response.compact_revision == 0 {
-                canceled::was_requested(self, arrival)?;
+                self.unless_accepted(canceled::was_requested(self, arrival))?;
             } else if response.canceled {
-                compacted::canceled(self, arrival, &position)?;
+                self.unless_accepted(compacted::canceled(self, arrival, &position))?;
             } else if is_progress(response) {
+                // After a wrong notification, the changes that it covers are still due.
                 let notice = response.header.revision;
-                self.nothing_missing(&mut position, notice, arrival.record, true)?;
+                let found = self.nothing_missing(&mut position, notice, arrival.record, true);
+                self.unless_accepted(found)?;
             } else {
                 self.events(group, &mut position)?;
             }
         }
         // Check progress notifications last: a violation that involves an event is more informative.
         for arrival in self.watcher.arrivals.iter().filter(|one| is_progress(one.response)) {
-            bookmarkable::not_before_start(self, *arrival)?;
-            bookmarkable::was_enabled(self, *arrival)?;
+            self.unless_accepted(bookmarkable::not_before_start(self, *arrival))?;
+            self.unless_accepted(bookmarkable::was_enabled(self, *arrival))?;
         }
         Ok(position)
     }
@@ -51,16 +55,19 @@ impl WatcherCheck<'_, '_> {
             left -= events.len();
             let (record, first) = events[0];
             let revision = first.kv.mod_revision;
-            range::wanted(self, events)?;
-            resumable::not_before_start(self, first, record)?;
-            event::of_a_write(self, first, record)?;
+            self.unless_accepted(range::wanted(self, events))?;
+            self.unless_accepted(resumable::not_before_start(self, first, record))?;
+            if let found @ Err(_) = event::of_a_write(self, first, record) {
+                self.unless_accepted(found)?;
+                continue;
+            }
             if revision <= self.store.floor() {
                 position.done = position.done.max(revision);
                 continue; // This revision predates the recording, so its write is unknown.
             }
-            self.nothing_missing(position, revision - 1, record, false)?;
+            self.unless_accepted(self.nothing_missing(position, revision - 1, record, false))?;
             let partial = left == 0 && position.open;
-            self.one_revision(events, revision, partial)?;
+            self.unless_accepted(self.one_revision(events, revision, partial))?;
             position.done = position.done.max(revision - i64::from(partial));
         }
         Ok(())
@@ -98,7 +105,7 @@ impl WatcherCheck<'_, '_> {
             self.none_wanted(&changes[place..at], revision, record)?;
             let told = EventWithChange { event, record, change: &changes[at] };
             for ask in AT_CHANGE {
-                ask(self, &told)?;
+                self.unless_accepted(ask(self, &told))?;
             }
             place = at + 1;
         }

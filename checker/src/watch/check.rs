@@ -82,8 +82,9 @@ fn against(
         }
         if let Some(owed) = due.of(watcher) {
             watched.due += 1;
-            done =
-                done.and_then(|position| liveness::live(&walk, position, &owed).map(|()| position));
+            done = done.and_then(|position| {
+                walk.unless_accepted(liveness::live(&walk, position, &owed)).map(|()| position)
+            });
         } else if watcher.over_ns.is_none() {
             ops.skip(Skip::WatchLiveness, watcher.create);
         }

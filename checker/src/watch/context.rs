@@ -15,7 +15,7 @@ use crate::verdict::Violation;
 
 /// The result of the watch checks.
 pub(crate) struct Watched {
-    /// The violations found. Checking of a watcher stops at its first violation.
+    /// The violations found. Checking of a watcher stops at its first violation that is not accepted.
     pub(crate) wrong: Vec<Violation>,
     /// The number of watchers and create requests that the liveness check covered.
     pub(crate) due: u64,
@@ -108,6 +108,15 @@ impl WatcherCheck<'_, '_> {
         };
         let reason = format!("{}: {when}{what}", display::describe(self.watcher.create));
         Err(Box::new(Violation { checker, reason, evidence, revision: Some(revision) }))
+    }
+
+    /// Clears a violation that the caller accepts.
+    #[inline]
+    pub(super) fn unless_accepted(&self, found: Found) -> Found {
+        match (found, self.ops.accepted) {
+            (Err(violation), Some(accepted)) if accepted.accepts(&violation) => Ok(()),
+            (found, _) => found,
+        }
     }
 
     /// Returns whether `revision` may have been compacted by the time of `record`.

@@ -31,7 +31,7 @@ impl WatcherCheck<'_, '_> {
             }
             let group = Group { parts, last: groups.peek().is_none() };
             for ask in AT_RESPONSE {
-                ask(self, &group)?;
+                self.unless_accepted(ask(self, &group))?;
             }
             let mut place = 0;
             for arrival in parts {
@@ -47,9 +47,8 @@ impl WatcherCheck<'_, '_> {
                         noticed: noticed.0,
                         notice: noticed.1,
                     };
-                    for ask in AT_EVENT {
-                        ask(self, &heard)?;
-                    }
+                    // An event that is out of place breaks several guarantees, and the first names it.
+                    self.unless_accepted(AT_EVENT.iter().try_for_each(|ask| ask(self, &heard)))?;
                     place += 1;
                 }
             }

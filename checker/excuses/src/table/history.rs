@@ -6,19 +6,40 @@ excuses! {
     /// The member serves keys-only ranges from its index, which has no leases
     /// ([etcd #22209](https://github.com/etcd-io/etcd/issues/22209)). Each such response with a key without a lease is a use.
     KEYS_ONLY_LEASE: "keys_only_lease", Own, During, ["keys-only range without the lease"],
-    releases Release(3, 7, 0)..Release(3, 8, 0),
+    releases [Release(3, 7, 0)..Release::UNFIXED],
     test "checker/src/context/tests.rs" only_a_member_that_runs_etcd_3_7_may_omit_a_lease;
 
     /// etcd renews a lease without a quorum ([etcd #13915](https://github.com/etcd-io/etcd/issues/13915)). Such a renewal
     /// counts as of unknown outcome.
     STALE_RENEWAL: "stale_renewal", Any, During, ["renewal in a term that had ended"],
-    releases Release(3, 0, 0)..Release(3, 8, 0),
+    releases [Release(3, 0, 0)..Release::UNFIXED],
     test "sim/cluster/src/target/executable/stale_renewals.rs" only_a_renewal_after_a_higher_term_of_its_epoch_is_unknown;
 
     /// etcd ends a denied `Observe` stream with OK, so only a message proves that the stream was allowed.
     SILENT_DENIAL: "silent_denial", Any, During, ["Observe stream without a message"],
-    releases Release(3, 0, 0)..Release(3, 8, 0),
+    releases [Release(3, 0, 0)..Release::UNFIXED],
     test "sim/cluster/src/excuse/tests.rs" a_deviation_needs_a_release_that_has_it;
+
+    /// etcd's quota counts only the top level of a transaction, so NOSPACE does not refuse a put in a nested one
+    /// ([etcd #22139](https://github.com/etcd-io/etcd/pull/22139)).
+    NESTED_PUT: "nested_put", Any, During, ["nested put under NOSPACE"],
+    releases [
+        Release(3, 0, 0)..Release(3, 5, 33),
+        Release(3, 6, 0)..Release(3, 6, 14),
+        Release(3, 7, 0)..Release(3, 7, 1),
+    ],
+    test "sim/cluster/src/admin_model/tests.rs" only_a_nested_put_may_pass_nospace;
+
+    /// etcd waits for the log index in a token from a history that a restore has discarded, instead of rejecting it. The
+    /// clients log in again.
+    STALE_TOKEN: "stale_token", Any, During, ["token of a lost history"],
+    releases [Release(3, 0, 0)..Release::UNFIXED],
+    test "sim/cluster/src/excuse/tests.rs" a_deviation_needs_a_release_that_has_it;
+
+    /// etcd does not sync the names of its first files. With `--strict-posix`, the simulator does that once.
+    UNSYNCED_FIRST_FILES: "unsynced_first_files", Own, During, ["names of the first files"],
+    releases [Release(3, 0, 0)..Release::UNFIXED],
+    test "sim/cluster/src/excuse/tests.rs" only_etcd_may_leave_its_first_files_unsynced;
 
     /// A `RangeStream` of the current revision, which a compaction may overtake. The client repeats it with `Range`.
     OVERTAKEN_STREAM: "overtaken_stream", Any, During, ["required revision has been compacted"],

@@ -27,7 +27,7 @@ macro_rules! excuses {
         pub(super) const GROUP: &[$crate::scope::Excuse] = &[$($constant),+];
     };
     (@optional) => { None };
-    (@optional $value:expr) => { Some($value) };
+    (@optional $value:expr) => { Some(&$value) };
 }
 
 mod availability;
