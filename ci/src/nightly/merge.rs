@@ -95,6 +95,7 @@ fn add(mut all: NightlyRun, shard: NightlyRun) -> NightlyRun {
     all.groups = groups(&all.groups).into_iter().flat_map(|it| it.messages).collect();
     all.coverage.merge(&shard.coverage);
     all.known.merge(shard.known);
+    all.known_exposure.merge(shard.known_exposure);
     all.sampled.extend(shard.sampled);
     if let Some(score) = shard.mutants {
         all.mutants.get_or_insert_default().add(score);

@@ -56,8 +56,8 @@ pub(super) fn text(nightly: &NightlyRun, nightlies: &[NightlyRun]) -> String {
     let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|canary| format!("Missed: the planted bug {}", canary.bug));
     let failed = nightly.failed_parts().map(|part| format!("Failed: {}", part.name));
-    let problems: Vec<_> =
-        nightly.incomplete_reason().into_iter().chain(missed).chain(failed).collect();
+    let problems = nightly.incomplete_reason().into_iter().chain(missed).chain(failed);
+    let problems: Vec<_> = problems.chain(nightly.known_exposure.lines()).collect();
     page::document(
         verdict,
         &format!("Nightly run {date}"),

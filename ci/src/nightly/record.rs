@@ -42,6 +42,7 @@ pub(super) struct NightlyRun {
     /// The value of `--known`, and the runs that matched its entries.
     pub(super) known_file: Option<String>,
     pub(super) known: KnownRuns,
+    pub(super) known_exposure: mettle_sweep::known::Exposure,
     pub(super) coverage: Coverage,
     /// The fixed parts of which only a sample ran, such as `12 of 90 regression plans`.
     pub(super) sampled: Vec<String>,
@@ -205,6 +206,7 @@ impl NightlyRun {
         let is_red = self.sweep.failed > 0
             || self.sweep.undecided > 0
             || self.error.is_some()
+            || self.known_exposure.excess().is_some()
             || (!self.is_unfinished && !self.sweep.gaps().is_empty())
             || self.canaries.iter().any(|canary| !canary.caught)
             || self.failed_parts().next().is_some();

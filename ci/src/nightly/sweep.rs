@@ -36,6 +36,7 @@ struct Summary {
     peak_mb: f64,
     groups: Vec<Group>,
     known: KnownRuns,
+    known_exposure: known::Exposure,
     coverage: Coverage,
     /// Only the simulator links every action, so it makes this list.
     faults_never_fired: BTreeSet<String>,
@@ -136,6 +137,7 @@ fn record(summary: Summary, nightly: &mut NightlyRun) {
         unreached,
     };
     (nightly.coverage, nightly.known) = (summary.coverage, summary.known);
+    nightly.known_exposure = summary.known_exposure;
     nightly.groups = summary.groups.into_iter().flat_map(|it| it.messages).collect();
     for failure in &mut nightly.groups {
         failure.relink(link);

@@ -82,7 +82,8 @@ fn text(nightly: &NightlyRun) -> String {
     if !nightly.sampled.is_empty() {
         lines.push(format!("  sampled    {}", nightly.sampled.join(", ")));
     }
-    lines.extend(nightly.known.lines().iter().map(|line| format!("  {line}")));
+    let known = nightly.known.lines().into_iter().chain(nightly.known_exposure.lines());
+    lines.extend(known.map(|line| format!("  {line}")));
     let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|it| (format!("missed {}: {}", it.bug, it.wrong), &it.repro));
     let failed = nightly.failed_parts();

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use mettle_reports::timeline::FaultSpan;
 use mettle_reports::verdict::{Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_sweep::Requests;
@@ -12,6 +11,7 @@ use crate::check::LINEARIZABILITY;
 use crate::rules::{
     CONVERGE, GRACEFUL_STOP, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS, Rules, SETUP,
 };
+use crate::run::State;
 
 fn parse(text: &str) -> Result<Known, String> {
     Known::parse(text, |check| {
@@ -32,34 +32,38 @@ fn list(rules: &Rules) -> Option<Known> {
     parse(rules.known.as_ref()?).ok()
 }
 
-fn facts<'a>(plan: &'a Plan, faults: &'a [FaultSpan]) -> Run<'a> {
-    Run { server: &Server::Other, plan, faults, requests: Requests::default() }
+/// Calls `work` with what a signature can ask about a run.
+fn with_facts<T>(plan: &Plan, state: &State, work: impl FnOnce(Run<'_>) -> T) -> T {
+    let faults = &state.timeline.faults;
+    let effective = faults.iter().filter(|span| state.effective.contains(&span.id));
+    let effects = effective.map(|span| (span.id, known::named_members(&span.target))).collect();
+    let requests = Requests::default();
+    work(Run {
+        server: &Server::Other,
+        plan,
+        faults,
+        effects: &effects,
+        blamed: &|_| None,
+        requests,
+    })
 }
 
 /// Returns the entry that makes a finding a known failure.
-pub(crate) fn find(
-    rules: &Rules,
-    plan: &Plan,
-    faults: &[FaultSpan],
-    finding: &Finding,
-    earlier: &[Match],
-) -> Option<Match> {
-    list(rules)?.find(facts(plan, faults), finding, earlier)
+pub(crate) fn find(rules: &Rules, plan: &Plan, state: &State, finding: &Finding) -> Option<Match> {
+    let list = list(rules)?;
+    with_facts(plan, state, |run| list.find(run, finding, &state.known))
 }
 
 /// Adds the known failures to the verdict, including any that ended the run.
-pub(crate) fn settle(
-    rules: &Rules,
-    plan: &Plan,
-    faults: &[FaultSpan],
-    earlier: &[Match],
-    verdict: &mut Verdict,
-) {
+pub(crate) fn settle(rules: &Rules, plan: &Plan, state: &State, verdict: &mut Verdict) {
     let Some(list) = list(rules) else { return };
-    let last = list.take(facts(plan, faults), &mut verdict.findings, earlier);
+    let earlier = &state.known[..];
+    let last = with_facts(plan, state, |run| list.take(run, &mut verdict.findings, earlier));
+    let all = [earlier, &last].concat();
+    with_facts(plan, state, |run| list.explain_limits(run, &mut verdict.findings, &all));
     // The search of a partition ends at its first violation.
     let of_history = earlier.iter().filter(|it| it.finding.checker == LINEARIZABILITY);
     let stopped: Vec<&str> =
         last.iter().chain(of_history).map(|it| it.finding.checker.as_str()).collect();
-    list.settle(&Server::Other, &[earlier, &last].concat(), &stopped, verdict);
+    list.settle(&Server::Other, &all, &stopped, verdict);
 }

@@ -19,6 +19,7 @@ mod record;
 mod requests;
 mod shard;
 mod sweep;
+mod watch_responses;
 
 pub use buckets::{Buckets, by_cause};
 pub use circumstances::Circumstances;

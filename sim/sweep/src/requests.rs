@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use mettle_checker::context::WireForms;
-use mettle_checker::history::{Op, Outcome, PlainOp, Record, Request, Response};
+use mettle_checker::history::{Op, Outcome, PlainOp, Record, Request, Response, TxnRequest};
 use mettle_checker::model::Span;
 use mettle_reports::verdict::Finding;
 use serde_json::Value;
@@ -40,6 +40,7 @@ const REVISION_ERROR: &str = "revision_error";
 const COMPACTED_AT: &str = "compacted_at";
 const NEGATIVE_REVISION: &str = "negative_revision";
 const OVERLAP: &str = "overlap";
+const WRITE_AND_OLD_READ: &str = "write_and_old_read";
 
 /// Returns every tag that a request can have.
 pub(crate) fn all_tags() -> impl Iterator<Item = &'static str> {
@@ -50,6 +51,7 @@ pub(crate) fn all_tags() -> impl Iterator<Item = &'static str> {
         COMPACTED_AT,
         NEGATIVE_REVISION,
         OVERLAP,
+        WRITE_AND_OLD_READ,
     ])
 }
 
@@ -61,8 +63,8 @@ pub(crate) fn is_option(tag: &str) -> bool {
 /// The requests of a run. The default has none.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Requests<'a> {
-    records: &'a [Record],
-    forms: Option<&'a WireForms>,
+    pub(crate) records: &'a [Record],
+    pub(crate) forms: Option<&'a WireForms>,
 }
 
 impl<'a> Requests<'a> {
@@ -71,10 +73,20 @@ impl<'a> Requests<'a> {
         Requests { records, forms: Some(forms) }
     }
 
+    /// Returns the records in a finding's evidence.
+    pub(crate) fn cited(self, finding: &Finding) -> impl Iterator<Item = &'a Record> {
+        let record = move |id: &u64| self.records.iter().find(|record| record.id == *id);
+        finding.records.iter().filter_map(record)
+    }
+
     /// Returns the requests in a finding's evidence. The first is the one whose response is wrong.
     pub(crate) fn evidence(self, finding: &Finding) -> impl Iterator<Item = &'a Record> {
-        let record = move |id: &u64| self.records.iter().find(|it| it.id == *id);
-        finding.records.iter().filter_map(record).filter(|it| is_request(it.request.op()))
+        self.cited(finding).filter(|record| is_request(record.request.op()))
+    }
+
+    /// Returns the time of the last call, or `u64::MAX` if there is none (ns).
+    pub(crate) fn end_ns(self) -> u64 {
+        self.records.iter().map(|record| record.call_ns).max().unwrap_or(u64::MAX)
     }
 
     /// Returns the requests that were sent up to a time.
@@ -93,7 +105,10 @@ impl<'a> Requests<'a> {
     /// Returns the tags of the request's shape, and of what became of it.
     pub(crate) fn tags(self, record: &Record) -> BTreeSet<String> {
         let revision = record.response.as_ref().and_then(Response::header).map(|it| it.revision);
-        let compacts_there = |other: &Record| matches!(&other.request, Request::Compact(it) if Some(it.revision) == revision);
+        let compacts_there = |other: &Record| {
+            other.outcome != Outcome::Fail
+                && matches!(&other.request, Request::Compact(it) if Some(it.revision) == revision)
+        };
         let outcomes = [
             (UNANSWERED, record.outcome == Outcome::Unknown),
             (
@@ -105,6 +120,7 @@ impl<'a> Requests<'a> {
                 matches!(&record.request, Request::WatchCreate(it) if it.start_revision < 0),
             ),
             (OVERLAP, deletes_what_it_puts(&record.request)),
+            (WRITE_AND_OLD_READ, writes_and_reads_a_revision(&record.request)),
             (COMPACTED_AT, self.records.iter().any(compacts_there)),
         ];
         let mut tags = self.shape(record);
@@ -124,6 +140,16 @@ fn deletes_what_it_puts(request: &Request) -> bool {
         })
     };
     request.ops().any(|op| matches!(op, PlainOp::Put(put) if deletes(&put.key)))
+}
+
+/// Returns whether one branch of a transaction both writes, and reads at a given revision.
+fn writes_and_reads_a_revision(request: &Request) -> bool {
+    let Request::Txn(txn) = request else { return false };
+    [&txn.success, &txn.failure].into_iter().any(|branch| {
+        let alone = Request::Txn(TxnRequest { success: branch.clone(), ..TxnRequest::default() });
+        alone.ops().any(|op| matches!(op, PlainOp::Range(range) if range.revision != 0))
+            && alone.ops().any(|op| !matches!(op, PlainOp::Range(_)))
+    })
 }
 
 /// A request's JSON has only the fields that are set.

@@ -117,6 +117,7 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
 impl Run {
     async fn main(self) {
         place_in_regions(&self.plan, &self.world.net);
+        self.world.disk.set_sector_bytes(self.plan.disk.unsynced.sector_bytes);
         self.world.set_file_system(self.system.rules.file_system);
         let run = self.clone();
         self.world.observe(move |host, happened| run.observe(host, happened));

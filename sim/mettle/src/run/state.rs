@@ -106,7 +106,7 @@ impl State {
         plan: &Plan,
         finding: &Finding,
     ) -> bool {
-        let found = known::find(rules, plan, &self.timeline.faults, finding, &self.known);
+        let found = known::find(rules, plan, self, finding);
         found.map(|it| self.known.push(it)).is_some()
     }
 

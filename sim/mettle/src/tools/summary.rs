@@ -66,6 +66,7 @@ pub struct Summary {
     /// How often each excuse was used.
     excuses: BTreeMap<String, u64>,
     known: KnownRuns,
+    exposure: known::Exposure,
     unreached: BTreeSet<Site>,
     /// How often each assertion of a program has held.
     assertions: BTreeMap<String, u64>,
@@ -128,6 +129,7 @@ impl Summary {
             *self.excuses.entry(name.to_owned()).or_default() += uses;
         }
         known::tally(&mut self.known, verdict, "");
+        self.exposure.add(verdict);
         // A note that is a violation is that of a known failure.
         for note in verdict.notes.iter().filter(|it| it.verdict == Status::Unknown) {
             *self.notes.entry((note.checker == NOT_CHECKED, note.reason.clone())).or_default() += 1;
@@ -140,10 +142,13 @@ impl Summary {
         }
     }
 
-    /// Fails if the runs passed only because their faults or their checks never happened.
+    /// Fails if the runs passed only because their faults or their checks never happened, or a known failure hid too much.
     pub(super) fn require_activity(self, test: &Test) -> Result<Summary, Problem> {
         if self.runs == 0 {
             return Err(Problem::error("nothing was tested: no run began within the time limit"));
+        }
+        if let Some(excess) = self.exposure.excess() {
+            return Err(Problem::Error(excess));
         }
         if self.planned_faults > 0 && self.faults == 0 {
             return Err(Problem::Error(format!(

@@ -67,6 +67,9 @@ pub(super) struct Unreached {
     demanded: Vec<String>,
 }
 
+/// Begins the ids of the checks that need etcd or a script, so that no swarm of the built-in server has a case.
+const NOT_DRAWN: [&str; 2] = ["database.", "rpc."];
+
 impl Unreached {
     /// Computes the gaps from a sweep's counters.
     pub(super) fn of(
@@ -77,7 +80,9 @@ impl Unreached {
         let has_no_case =
             |name: &&String| examined[*name] == 0 && !RECORDED_ELSEWHERE.contains(&name.as_str());
         let guarantees: Vec<String> = examined.keys().filter(has_no_case).cloned().collect();
-        let rules = checks::all().map(|check| checks::long_name(check.rule));
+        let drawn =
+            checks::all().filter(|check| !NOT_DRAWN.iter().any(|id| check.id.starts_with(id)));
+        let rules = drawn.map(|check| checks::long_name(check.rule));
         let served = REFUSALS.iter().map(|(_, text)| *text);
         let refusals = served
             .filter(|text| !NOT_SERVED.contains(text) && !NOT_RECORDED.contains(text))

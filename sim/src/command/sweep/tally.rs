@@ -56,6 +56,7 @@ pub(super) struct Tally {
     buckets: Buckets,
     coverage: Coverage,
     known: KnownRuns,
+    exposure: known::Exposure,
     /// Per-run results, collected only with `--junit`.
     junit: Option<Junit>,
 }
@@ -108,6 +109,7 @@ impl Tally {
             Outcome::Verdict(verdict) => {
                 self.count(verdict);
                 known::tally(&mut self.known, verdict, &ended.repro);
+                self.exposure.add(verdict);
             }
             Outcome::Error(_) => self.errors += 1,
         }
@@ -132,7 +134,9 @@ impl Tally {
     /// Returns the reason why the sweep does not pass even if all its runs did, if there is one.
     pub(super) fn shortfall(&self) -> Option<String> {
         let (missing, without_effect) = (self.missing(), self.without_effect());
-        if self.left() > 0 {
+        if let Some(excess) = self.exposure.excess() {
+            Some(excess)
+        } else if self.left() > 0 {
             Some(format!(
                 "the sweep was stopped after {} of {}",
                 self.runs,
@@ -225,7 +229,7 @@ impl Tally {
     /// Returns the most severe exit code, in the order 1, 4, 2, 3, 0. A sweep is unknown (3) if it has no runs or
     /// unfinished ones, or lacks required coverage.
     pub(super) fn exit_code(&self) -> u8 {
-        if self.word(Status::Broken) > 0 {
+        if self.word(Status::Broken) > 0 || self.exposure.excess().is_some() {
             Status::Broken.exit_code()
         } else if self.errors > 0 || !self.without_effect().is_empty() {
             EXIT_HARNESS
@@ -274,6 +278,7 @@ impl Tally {
             failures: self.buckets.failures().to_vec(),
             buckets: self.buckets.groups(),
             known: self.known.clone(),
+            known_exposure: self.exposure.clone(),
             peak_mb: self.peak_mb,
             faults: self.faults.values().cloned().collect(),
             faults_without_effect: self.without_effect(),

@@ -22,7 +22,7 @@ const BEFORE_KEY: [&str; 6] = ["put", "get", "delete", "range", "watch", "key"];
 /// too. The entry is refused until its link or diagnosis is filled in.
 pub fn draft(report: &Path, verdict: &Verdict, finding: &Finding, with_others: bool) -> String {
     let system = verdict.system.as_deref().unwrap_or("mettle");
-    let releases = system.split(' ').filter_map(Release::parse).map(|it| it.to_string());
+    let releases = system.split(' ').filter_map(Release::parse).map(|first| format!("{first}.."));
     let releases: Vec<String> =
         releases.chain((system == "mettle").then(|| "mettled".to_owned())).collect();
     let mut text = format!(
@@ -50,10 +50,18 @@ fn signature(report: &Path, verdict: &Verdict, finding: &Finding) -> String {
     });
     let (check, message) = (checks::id(&finding.checker), toml::Value::from(pattern(finding)));
     let mut text = format!("\n[[failure.signature]]\ncheck = \"{check}\"\nmessage = {message}\n");
-    for (key, tags) in [("request", request), ("actions", actions)] {
-        if !tags.is_empty() {
-            let _ = writeln!(text, "{key} = {tags:?}");
-        }
+    if !request.is_empty() {
+        let _ = writeln!(text, "request = {request:?}");
+    }
+    let condition = |kind: &String| {
+        // With several faults of a kind, the one that had the effect may follow the violation.
+        let mut own = verdict.faults.iter().filter(|count| count.name == *kind);
+        let has_effect = own.all(|count| count.effect == count.fired);
+        format!("{{ kind = {kind:?}{} }}", if has_effect { ", effect = true" } else { "" })
+    };
+    if !actions.is_empty() {
+        let conditions: Vec<String> = actions.iter().map(condition).collect();
+        let _ = writeln!(text, "faults = [{}]", conditions.join(", "));
     }
     text
 }

@@ -36,6 +36,10 @@ pub(super) struct Entry {
     diagnosis: String,
     releases: Vec<String>,
     pub(super) scenario: Option<String>,
+    /// How often it may match in one run. The violations of one watcher count once.
+    pub(super) max_per_run: Option<usize>,
+    /// The percentage of a sweep's runs in which it may match.
+    pub(super) max_percent_of_runs: Option<u64>,
     #[serde(rename = "signature")]
     pub(super) signatures: Vec<Signature>,
 }
@@ -87,6 +91,11 @@ impl Entry {
                 "it needs a `link` or a `diagnosis`",
             ),
             (!self.releases.is_empty(), "`releases` is empty"),
+            (self.max_per_run != Some(0), "`max_per_run` must be at least 1"),
+            (
+                self.max_percent_of_runs.is_none_or(|percent| (1..=100).contains(&percent)),
+                "`max_percent_of_runs` must be from 1 to 100",
+            ),
             (!self.signatures.is_empty(), "it has no [[failure.signature]]"),
             (
                 is_open || !self.affects(&Server::Mettled),
@@ -115,6 +124,12 @@ impl Entry {
         }
     }
 
+    /// Returns whether `scenario` is the one that reproduces the bug.
+    pub(super) fn is_aimed_at_by(&self, scenario: &str) -> bool {
+        let own = self.scenario.as_deref().map(|path| path.trim_end_matches(".toml"));
+        own.is_some_and(|own| own.trim_start_matches("scenarios/") == scenario)
+    }
+
     /// Returns where to read about the bug, and how to reproduce it.
     pub(super) fn source(&self) -> String {
         let about = if self.link.is_empty() { &self.diagnosis } else { &self.link };
@@ -131,6 +146,6 @@ fn range(text: &str) -> Option<Range<Release>> {
         return (text.matches('.').count() == 2)
             .then_some(only..Release(major, minor, patch.saturating_add(1)));
     };
-    let end = if end.is_empty() { Release(u32::MAX, 0, 0) } else { Release::parse(end)? };
+    let end = if end.is_empty() { Release::UNFIXED } else { Release::parse(end)? };
     Some(Release::parse(first)?..end).filter(|it| !it.is_empty())
 }

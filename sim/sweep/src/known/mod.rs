@@ -4,14 +4,21 @@
 //! |---|---|
 //! | `file` | reads a list, and refuses a wide signature |
 //! | `signature` | matches one finding |
+//! | `fault_condition` | matches one fault of a signature |
+//! | `exposure` | sums what the matches cost a sweep |
 //! | `draft` | writes an entry for a report |
 
 mod draft;
+mod exposure;
+mod fault_condition;
 mod file;
 mod signature;
 #[cfg(test)]
 mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
+
+use mettle_checker::history::{Op, Record};
 use mettle_excuses::Release;
 use mettle_reports::sweep::{Failure, KnownRuns};
 use mettle_reports::timeline::FaultSpan;
@@ -20,11 +27,23 @@ use mettle_scenarios::{Plan, checks};
 
 use crate::Requests;
 pub use draft::draft;
+pub use exposure::Exposure;
+pub use fault_condition::named_members;
 use file::Entry;
 pub use file::{FILE, read};
+pub use signature::Extent;
 
 /// Precedes an entry's name in [`Verdict::seen`], for its number of findings.
 const COUNTER: &str = "known ";
+
+/// Precedes an entry's name in [`Verdict::seen`], for the hundredths of a matching run that this run allows a sweep.
+const ALLOWANCE: &str = "allowance ";
+
+/// Begins the note that lists the checks that a match has stopped.
+const UNCHECKED: &str = "what follows a known failure: ";
+
+/// A verdict quotes this many matches of each entry and check, and counts all.
+const NOTES_MAX: usize = 10;
 
 /// A list of known failures. The default is empty.
 #[derive(Clone, Debug, Default)]
@@ -45,7 +64,7 @@ pub enum Server {
 }
 
 /// What a signature can ask about a run.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub struct Run<'a> {
     /// The system.
     pub server: &'a Server,
@@ -53,6 +72,10 @@ pub struct Run<'a> {
     pub plan: &'a Plan,
     /// The faults that fired.
     pub faults: &'a [FaultSpan],
+    /// The id of each fault that had an effect, with the members that it affected.
+    pub effects: &'a BTreeMap<u32, BTreeSet<u32>>,
+    /// Returns the members that a check blames for a finding, if its message and evidence do not show them.
+    pub blamed: &'a dyn Fn(&Finding) -> Option<BTreeSet<u32>>,
     /// The history.
     pub requests: Requests<'a>,
 }
@@ -62,8 +85,10 @@ pub struct Run<'a> {
 pub struct Match {
     /// The finding.
     pub finding: Finding,
-    /// Whether it follows from earlier damage to the store.
-    pub is_consequence: bool,
+    /// What the bug has made wrong.
+    pub extent: Extent,
+    /// The create request of the watcher that the finding is about.
+    watcher: Option<u64>,
     name: String,
     source: String,
 }
@@ -80,23 +105,39 @@ impl Known {
         own.filter_map(|it| it.scenario.as_deref())
     }
 
-    /// Returns the first entry that lists a violation, given the run's `earlier` matches.
-    pub fn find(&self, run: Run<'_>, finding: &Finding, earlier: &[Match]) -> Option<Match> {
-        if finding.verdict == Status::Unknown {
-            return None;
-        }
-        self.entries.iter().filter(|it| it.affects(run.server)).find_map(|entry| {
-            let own = earlier.iter().filter(|it| it.name == entry.name);
-            let first_ns = own.filter_map(|it| it.finding.at_ns).min();
-            let signature =
-                entry.signatures.iter().find(|it| it.matches(run, finding, first_ns))?;
-            Some(Match {
+    /// Returns the match of each entry that lists a violation, given the run's `earlier` matches.
+    fn candidates(
+        &self,
+        run: Run<'_>,
+        finding: &Finding,
+        earlier: &[Match],
+    ) -> impl Iterator<Item = (&Entry, Match)> {
+        let applies =
+            move |entry: &&Entry| finding.verdict != Status::Unknown && entry.affects(run.server);
+        self.entries.iter().filter(applies).filter_map(move |entry| {
+            let own = earlier.iter().filter(|found| found.name == entry.name);
+            let first_ns = own.filter_map(|found| found.finding.at_ns).min();
+            let mut signatures = entry.signatures.iter();
+            let extent =
+                signatures.find_map(|signature| signature.matches(run, finding, first_ns))?;
+            let is_create = |record: &&Record| record.request.op() == Op::WatchCreate;
+            let found = Match {
                 finding: finding.clone(),
-                is_consequence: signature.is_consequence(),
+                extent,
+                watcher: run.requests.evidence(finding).find(is_create).map(|create| create.id),
                 name: entry.name.clone(),
                 source: entry.source(),
-            })
+            };
+            Some((entry, found))
         })
+    }
+
+    /// Returns the match of the first entry that lists a violation, and has not reached its limit with the `earlier` ones.
+    pub fn find(&self, run: Run<'_>, finding: &Finding, earlier: &[Match]) -> Option<Match> {
+        let is_within_limit = |(entry, found): &(&Entry, Match)| {
+            entry.max_per_run.is_none_or(|most| occurrences(found, earlier) <= most)
+        };
+        self.candidates(run, finding, earlier).find(is_within_limit).map(|(_, found)| found)
     }
 
     /// Moves the listed violations out of `findings`.
@@ -107,6 +148,21 @@ impl Known {
             findings.retain(|it| self.find(run, it, &all).map(|found| all.push(found)).is_none());
         }
         all.split_off(earlier.len())
+    }
+
+    /// Adds to each violation that fails the run only because its entry has matched too often, that it does.
+    pub fn explain_limits(&self, run: Run<'_>, findings: &mut [Finding], matches: &[Match]) {
+        for finding in findings {
+            let limit = self
+                .candidates(run, finding, matches)
+                .find_map(|(entry, _)| Some((&entry.name, entry.max_per_run?)));
+            if let Some((name, most)) = limit {
+                finding.reason = format!(
+                    "{}\nThis looks like the known failure {name}, but exceeds its `max_per_run = {most}`.",
+                    finding.reason
+                );
+            }
+        }
     }
 
     /// Counts and notes the matches in a verdict, and derives its result from the findings that remain.
@@ -121,9 +177,14 @@ impl Known {
         verdict: &mut Verdict,
     ) {
         // A count of 0 tells a sweep that the entry could have matched.
-        for Entry { name, .. } in self.entries.iter().filter(|it| it.affects(server)) {
-            let count = matches.iter().filter(|it| it.name == *name).count();
+        for entry in self.entries.iter().filter(|entry| entry.affects(server)) {
+            let name = &entry.name;
+            let count = matches.iter().filter(|found| found.name == *name).count();
             verdict.seen.insert(format!("{COUNTER}{name}"), count as u64);
+            if let Some(percent) = entry.max_percent_of_runs {
+                let percent = if entry.is_aimed_at_by(&verdict.scenario) { 100 } else { percent };
+                verdict.seen.insert(format!("{ALLOWANCE}{name}"), percent);
+            }
         }
         if matches.is_empty() {
             return;
@@ -132,7 +193,14 @@ impl Known {
             reason: format!("{}{}: {}", prefix(&it.name), it.source, it.finding.reason),
             ..it.finding.clone()
         };
-        verdict.notes.splice(..0, matches.iter().map(note));
+        let mut quoted = BTreeMap::new();
+        let is_quoted = |found: &&Match| {
+            let count =
+                quoted.entry((found.name.clone(), found.finding.checker.clone())).or_insert(0);
+            *count += 1;
+            *count <= NOTES_MAX
+        };
+        verdict.notes.splice(..0, matches.iter().filter(is_quoted).map(note));
         if !stopped.is_empty() {
             let is_doubt = |it: &mut Finding| it.verdict == Status::Unknown;
             let doubts = verdict.findings.extract_if(.., is_doubt).map(|it| it.checker);
@@ -141,13 +209,17 @@ impl Known {
             names.sort_unstable();
             names.dedup();
             let names: Vec<&str> = names.iter().map(|it| checks::id(it)).collect();
-            verdict.notes.push(Finding {
-                verdict: Status::Unknown,
-                checker: NOT_CHECKED.to_owned(),
-                reason: format!("what follows a known failure: {}", names.join(", ")),
-                at_ns: None,
-                records: Vec::new(),
-            });
+            // The terminal shows only the first gaps.
+            verdict.notes.insert(
+                0,
+                Finding {
+                    verdict: Status::Unknown,
+                    checker: NOT_CHECKED.to_owned(),
+                    reason: format!("{UNCHECKED}{}", names.join(", ")),
+                    at_ns: None,
+                    records: Vec::new(),
+                },
+            );
         }
         verdict.findings.sort_by_key(|it| it.verdict);
         let first = verdict.findings.first();
@@ -157,6 +229,16 @@ impl Known {
         verdict.reason = first.map(|it| it.reason.clone());
         verdict.course.clear();
     }
+}
+
+/// Returns how often the entry of `found` has matched, with `found`. Damage to the store is not a further occurrence.
+fn occurrences(found: &Match, earlier: &[Match]) -> usize {
+    if found.extent != Extent::Violation {
+        return 0;
+    }
+    let mut watchers = BTreeSet::new();
+    let own = earlier.iter().filter(|old| old.name == found.name && old.extent == found.extent);
+    own.chain([found]).filter(|one| one.watcher.is_none_or(|id| watchers.insert(id))).count()
 }
 
 fn prefix(name: &str) -> String {

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use mettle_checker::anomaly;
-use mettle_checker::history::{Outcome, Record};
+use mettle_checker::history::Record;
 use mettle_reports::timeline::FaultSpan;
 use mettle_reports::verdict::Finding;
-use mettle_scenarios::{checks, fault};
+use mettle_scenarios::checks;
 use serde::Deserialize;
 
 use super::Run;
+use super::fault_condition::FaultCondition;
 use crate::requests::{all_tags, is_option};
+use crate::watch_responses;
 
 /// A `message` needs this many letters besides the name of its anomaly.
 const LETTERS_MIN: usize = 10;
@@ -24,6 +26,9 @@ pub(super) struct Signature {
     /// The tags of one request in the evidence.
     #[serde(default)]
     request: Vec<String>,
+    /// The tags of one watch response in the evidence.
+    #[serde(default)]
+    response: Vec<String>,
     /// The tags of one earlier request.
     #[serde(default)]
     after: Vec<String>,
@@ -33,8 +38,14 @@ pub(super) struct Signature {
     /// The faults that are still active.
     #[serde(default)]
     during: Vec<String>,
+    /// Like `actions`, with further conditions on each fault.
+    #[serde(default)]
+    faults: Vec<FaultCondition>,
     /// The number of members with which the run begins.
     members: Option<u32>,
+    /// The fewest members that the run may have.
+    #[serde(default)]
+    min_members: u32,
     /// Whether another signature of the entry must have matched earlier. `actions` must then fire after that match.
     #[serde(default)]
     follows: bool,
@@ -50,11 +61,13 @@ impl Signature {
             let all: Vec<&str> = all_tags().collect();
             return Err(format!("there is no tag {tag:?}; the tags are {}", all.join(", ")));
         }
-        let actions = self.actions.iter().chain(&self.during).flat_map(|it| it.split('|'));
-        let mut kinds = actions.map(|it| it.split_once('.').map_or(it, |(kind, _)| kind));
-        if let Some(kind) = kinds.find(|it| fault::named(it).is_none()) {
-            return Err(format!("there is no kind of fault {kind:?}"));
+        let mut tags = self.response.iter().flat_map(|either| either.split('|'));
+        if let Some(tag) = tags.find(|tag| !watch_responses::TAGS.contains(tag)) {
+            let all = watch_responses::TAGS.join(", ");
+            return Err(format!("a response has no tag {tag:?}; the tags are {all}"));
         }
+        let during = self.during.iter().map(|kind| FaultCondition::fired(kind));
+        self.earlier_faults().chain(during).try_for_each(|condition| condition.validate())?;
         let detail = anomaly::split(self.message.as_deref().unwrap_or_default()).1;
         let is_specific = detail.chars().filter(char::is_ascii_alphabetic).count() >= LETTERS_MIN;
         let is_rare = self.request.iter().filter(|it| it.split('|').all(is_option)).count() >= 2;
@@ -73,53 +86,67 @@ impl Signature {
         ))
     }
 
-    /// Returns whether the bug has corrupted the store by the time that it shows in this way.
-    pub(super) fn is_consequence(&self) -> bool {
-        self.follows || !self.after.is_empty()
+    fn earlier_faults(&self) -> impl Iterator<Item = FaultCondition> {
+        let actions = self.actions.iter().map(|kind| FaultCondition::fired(kind));
+        actions.chain(self.faults.iter().cloned())
     }
 
-    /// `first_ns` is the time of the entry's first match in the run, if it has one.
-    pub(super) fn matches(&self, run: Run<'_>, finding: &Finding, first_ns: Option<u64>) -> bool {
+    /// Returns how a finding meets the signature, if it does. `first_ns` is the time of the entry's first match.
+    pub(super) fn matches(
+        &self,
+        run: Run<'_>,
+        finding: &Finding,
+        first_ns: Option<u64>,
+    ) -> Option<Extent> {
         let at_ns = finding.at_ns.unwrap_or(u64::MAX);
-        let fired_in = match first_ns {
-            _ if !self.follows => 0..=at_ns,
-            // A check may blame a response from before the fault that destroyed its write.
-            Some(first_ns) if first_ns <= at_ns => first_ns..=u64::MAX,
-            _ => return false,
-        };
+        let first_ns = first_ns.filter(|first_ns| self.follows && *first_ns <= at_ns);
+        // A check may blame a response from before the fault that destroyed its write.
+        let fired_in = if self.follows { first_ns?..=u64::MAX } else { 0..=at_ns };
         let has = |wanted: &[String], record: &Record| has_all(wanted, &run.requests.tags(record));
-        let fired = run.faults.iter().filter(|it| fired_in.contains(&it.start_ns));
-        let is_active = |it: &&FaultSpan| it.start_ns <= at_ns && Some(at_ns) <= it.end_ns;
-        let active = run.faults.iter().filter(is_active);
-        self.check.split('|').any(|it| fits(it, checks::id(&finding.checker)))
-            && self.message.as_ref().is_none_or(|it| fits(it, &finding.reason))
-            && self.members.is_none_or(|it| it == run.plan.members)
-            && has_all(&self.actions, &fired.flat_map(|it| action_tags(it, run)).collect())
-            && has_all(&self.during, &active.flat_map(|it| action_tags(it, run)).collect())
+        let has_fired = |condition: FaultCondition| {
+            let mut fired = run.faults.iter().filter(|span| fired_in.contains(&span.start_ns));
+            fired.any(|span| condition.holds(span, run, finding))
+        };
+        let is_active = |kind: &String| {
+            let lasts = |span: &&FaultSpan| span.start_ns <= at_ns && Some(at_ns) <= span.end_ns;
+            let condition = FaultCondition::fired(kind);
+            run.faults.iter().filter(lasts).any(|span| condition.holds(span, run, finding))
+        };
+        let is_met = self.check.split('|').any(|check| fits(check, checks::id(&finding.checker)))
+            && self.message.as_ref().is_none_or(|message| fits(message, &finding.reason))
+            && self.members.is_none_or(|members| members == run.plan.members)
+            && self.min_members <= run.plan.members
+            && self.earlier_faults().all(has_fired)
+            && self.during.iter().all(is_active)
             && (self.request.is_empty()
-                || run.requests.evidence(finding).any(|it| has(&self.request, it)))
-            && (self.after.is_empty() || run.requests.until(at_ns).any(|it| has(&self.after, it)))
+                || run.requests.evidence(finding).any(|record| has(&self.request, record)))
+            && (self.response.is_empty()
+                || watch_responses::tags(run.requests, finding)
+                    .iter()
+                    .any(|tags| has_all(&self.response, tags)));
+        if !is_met {
+            return None;
+        }
+        if self.after.is_empty() {
+            return Some(first_ns.map_or(Extent::Violation, |since_ns| Extent::Store { since_ns }));
+        }
+        let causes = run.requests.until(at_ns).filter(|record| has(&self.after, record));
+        causes.map(|record| Extent::Store { since_ns: record.call_ns }).next()
     }
+}
+
+/// What a known bug has made wrong.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Extent {
+    /// Only what the violation cites.
+    Violation,
+    /// The store, so that any response may be wrong from this time on (ns).
+    Store { since_ns: u64 },
 }
 
 fn has_all(wanted: &[String], tags: &BTreeSet<String>) -> bool {
     wanted.iter().all(|either| either.split('|').any(|it| tags.contains(it)))
-}
-
-fn action_tags(span: &FaultSpan, run: Run<'_>) -> Vec<String> {
-    let planned = run.plan.faults.iter().find(|it| it.id == span.id);
-    let fields = serde_json::json!(planned.map(|it| &it.fault));
-    let parameters = fields.as_object().into_iter().flatten().map(|(key, value)| {
-        let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        format!("{}.{key}={value}", span.name)
-    });
-    let has_served = run.requests.until(span.start_ns).any(|it| {
-        it.outcome == Outcome::Ok
-            && it.return_ns <= Some(span.start_ns)
-            && it.request.op().is_operation()
-    });
-    let early = (!has_served).then(|| format!("{}.before_service", span.name));
-    parameters.chain(early).chain([span.name.clone()]).collect()
 }
 
 /// Returns whether `text` is `pattern`, with any text for each `*`.

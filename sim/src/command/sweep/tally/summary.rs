@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use mettle_checker::build::Build;
 use mettle_reports::sweep::{Coverage, KnownRuns};
 use mettle_reports::verdict::FaultCount;
+use mettle_sweep::known::Exposure;
 use serde::Serialize;
 
 use super::super::buckets::{Failure, Group, unreported};
@@ -46,6 +47,8 @@ pub(in super::super) struct Summary {
     pub(in super::super) buckets: Vec<Group>,
     /// Each entry of `--known` that applied, with its runs and one example, or null.
     pub(in super::super) known: KnownRuns,
+    /// How often those entries matched beside their limits, and the checks that they stopped.
+    pub(super) known_exposure: Exposure,
     pub(super) peak_mb: f64,
     pub(super) faults: Vec<FaultCount>,
     pub(super) faults_without_effect: Vec<String>,
@@ -103,7 +106,8 @@ impl Summary {
             "  checked for linearizability: {} of the {} successful operations; {} sent",
             self.checked_operations, self.ok_operations, self.sent_operations,
         ));
-        let totals = self.known.lines().into_iter().chain(self.coverage.faults_line());
+        let known = self.known.lines().into_iter().chain(self.known_exposure.lines());
+        let totals = known.chain(self.coverage.faults_line());
         lines.extend(totals.map(|line| format!("  {line}")));
         lines.extend(self.pairs.line().map(|line| format!("  {line}")));
         if !self.faults_without_effect.is_empty() {
