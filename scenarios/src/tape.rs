@@ -100,6 +100,15 @@ impl Step {
     pub const CACHE: &str = "cache";
     /// The client numbers of those operations.
     pub const CACHE_CLIENTS: std::ops::Range<u16> = 296..304;
+    /// The `op` of a call of any unary RPC.
+    pub const RPC: &str = "rpc";
+    /// The client numbers of those calls.
+    pub const RPC_CLIENTS: std::ops::Range<u16> = 304..336;
+
+    /// Returns whether the step calls an RPC by its name.
+    pub fn is_rpc(&self) -> bool {
+        self.op == Step::RPC
+    }
 
     /// Returns whether the step belongs to a cache client.
     pub fn is_cache(&self) -> bool {
@@ -108,7 +117,7 @@ impl Step {
 
     /// Returns whether the step is a request of one of the `clients` in `[traffic]`.
     pub fn is_of_keys(&self) -> bool {
-        !self.is_access() && !self.is_cache()
+        !self.is_access() && !self.is_cache() && !self.is_rpc()
     }
 
     /// Returns whether the step belongs to the permission and lock workloads, and not to a client of keys.

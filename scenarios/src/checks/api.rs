@@ -103,6 +103,10 @@ checks! {
     AUTH_DECISION: "auth.decision", Response, "permissions cover exactly their ranges";
     /// Each call of the Auth service has the documented result or error, and advances the auth revision as documented.
     AUTH_RESPONSE: "auth.response", Response, "the Auth service follows its model";
+    /// A scenario's `rpc` has the result that its `expect` states.
+    RPC_EXPECTED: "rpc.expected", Response, "a scripted call has its expected result";
+    /// A scenario's `rpc` on keys, users or roles is allowed exactly if its user has the permissions.
+    RPC_PERMISSION: "rpc.permission", Response, "a scripted call needs its permissions";
     /// A token that was revoked, has expired or was never issued is rejected.
     AUTH_TOKEN_ENDS: "auth.token_ends", Response, "an invalid token is rejected";
     /// A change to the policy promptly ends the watchers and observers that lose their permission, and no others.

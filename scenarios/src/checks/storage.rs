@@ -25,6 +25,12 @@ checks! {
     APPLIED_EQUAL: "state.revisions_equal", StateDivergence, "applied revisions equal";
     /// Keys, leases and membership are equal after the same entry, on all members and across restarts and snapshots.
     STATES_EQUAL: "state.digests_equal", StateDivergence, "states equal after the same entry";
+    /// The members, leases, alarms, users and roles in etcd's database are those that the log and the acknowledged calls imply.
+    DATABASE_FOLLOWS_LOG: "database.follows_log", StateDivergence, "a database follows the log";
+    /// Two of etcd's databases differ in those only by what the entries between their consistent indexes change.
+    DATABASES_EQUAL: "database.equal", StateDivergence, "databases equal after the same entry";
+    /// The consistent index and term in etcd's database are those of a committed entry.
+    DATABASE_INDEX: "database.index", StateDivergence, "a database has applied a committed entry";
     /// Members with the same revision and compact revision have the same key-value hash.
     HASHES_EQUAL: "state.hashes_equal", StateDivergence, "hashes equal at equal revision";
     /// A member whose state was altered beneath its checksums replaces it, without an operator.

@@ -14,7 +14,7 @@ use crate::tape::{Step, StepName, StepPurpose, Tape, Watch};
 use crate::time::written;
 
 /// The request types. An operation has exactly one of them as a key.
-const REQUESTS: [&str; 12] = [
+const REQUESTS: [&str; 13] = [
     "range",
     "put",
     "delete_range",
@@ -27,6 +27,7 @@ const REQUESTS: [&str; 12] = [
     "lease_leases",
     Step::ACCESS,
     Step::CACHE,
+    Step::RPC,
 ];
 
 const AIMS: [(&str, StepPurpose); 4] = [
@@ -212,6 +213,8 @@ fn name(section: &Section<'_>, earlier: &BTreeSet<StepName>) -> Result<StepName,
         Step::ACCESS_CLIENTS
     } else if section.has(Step::CACHE) {
         Step::CACHE_CLIENTS
+    } else if section.has(Step::RPC) {
+        Step::RPC_CLIENTS
     } else {
         1..CLIENTS + 1
     };

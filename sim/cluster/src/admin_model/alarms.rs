@@ -3,18 +3,20 @@
 use std::ops::RangeInclusive;
 
 use mettle_api::etcdserverpb::{AlarmMember, AlarmType};
-use mettle_checker::context::Epoch;
 use mettle_checker::display;
 use mettle_checker::history::{self, Outcome, Record, RequestOp, TxnRequest};
+use mettle_excuses::table::NESTED_PUT;
+use mettle_observe::model::Model;
 use mettle_scenarios::checks;
 
 use super::{Calls, Case, Done, Request};
+use crate::excuse::deviation;
 
 /// The ids of members are hashes. A lower one is the operator's own, so no server disarms its alarm by itself.
 const FIRST_MEMBER_ID: u64 = 1 << 32;
 
-/// `nests` means that the server also rejects the writes in a nested transaction.
-pub(super) fn check(calls: &Calls, records: &[Record], epochs: &[Epoch], nests: bool) -> Vec<Case> {
+pub(super) fn check(calls: &Calls, records: &[Record], model: &Model) -> Vec<Case> {
+    let epochs = model.epochs();
     let mut cases = Vec::new();
     for raise in calls.done() {
         let Request::Raise(alarm) = raise.request else { continue };
@@ -32,12 +34,17 @@ pub(super) fn check(calls: &Calls, records: &[Record], epochs: &[Epoch], nests: 
                     .outsiders
                     .iter()
                     .all(|outsider| it.member > 0 && outsider.member != it.member)
-                && is_forbidden(&it.request, is_corrupt, nests)
+                && is_forbidden(&it.request, is_corrupt, true)
+        };
+        let is_excused = |record: &Record| {
+            !is_corrupt
+                && !is_forbidden(&record.request, is_corrupt, false)
+                && deviation(model, &NESTED_PUT, "nested put under NOSPACE")
         };
         cases.extend(records.iter().filter(is_checked).map(|record| Case {
             check: if is_corrupt { checks::CORRUPT } else { checks::NOSPACE },
             at_ns: record.return_ns.unwrap_or_default(),
-            failure: (record.outcome == Outcome::Ok).then(|| {
+            failure: (record.outcome == Outcome::Ok && !is_excused(record)).then(|| {
                 let (kind, request) =
                     (alarm.alarm().as_str_name(), display::request(&record.request));
                 format!(
@@ -67,7 +74,7 @@ fn certain_period(calls: &Calls, raise: &Done<'_>, alarm: &AlarmMember) -> Range
     raise.return_ns..=listed_ns.max(if alarm.member_id < FIRST_MEMBER_ID { kept_ns } else { 0 })
 }
 
-/// NOSPACE forbids what may grow the store, and CORRUPT also deletes.
+/// NOSPACE forbids what may grow the store, and CORRUPT also deletes. With `nests`, a nested transaction counts too.
 fn is_forbidden(request: &history::Request, is_corrupt: bool, nests: bool) -> bool {
     match request {
         history::Request::Put(_) | history::Request::LeaseGrant(_) => true,

@@ -4,9 +4,12 @@
 //! etcd's `mayAddMember`, `mayRemoveMember` and `ValidateConfigurationChange`.
 
 use mettle_api::etcdserverpb::Member as Listed;
+use mettle_observe::model::{Impairment, Model};
 use mettle_scenarios::checks;
+use mettle_world::host::Host;
+use mettle_world::member::Member;
 
-use super::{Calls, Case, Done, Request};
+use super::{Attempt, Calls, Case, Done, Ending, Request};
 
 fn quorum(voters: usize) -> usize {
     voters / 2 + 1
@@ -62,6 +65,33 @@ pub(super) fn check_accepted(calls: &Calls) -> Vec<Case> {
         }
     }
     cases
+}
+
+/// Checks that each learner that was promoted has run since it was added. One that has not has no log.
+pub(super) fn check_promotions(calls: &Calls, model: &Model) -> Vec<Case> {
+    let check = |promotion: Done<'_>| {
+        let &Request::Promote(id) = promotion.request else { return None };
+        let url = promotion.listed(id)?.peer_urls.join(",");
+        let is_addition = |call: &&Attempt| {
+            call.call_ns <= promotion.return_ns
+                && !matches!(call.ending, Ending::Refused)
+                && matches!(&call.request, Request::Add { url: added, .. } if *added == url)
+        };
+        // A repeated request may follow the one that added it.
+        let added_ns = calls.0.iter().find(is_addition)?.call_ns;
+        let has_run = |machine: Member| {
+            !model.periods(Impairment::Stopped).iter().any(|(stopped, time)| {
+                *stopped == machine && time.start <= added_ns && promotion.return_ns <= time.end
+            })
+        };
+        let hosts = |machine: &Member| url.contains(&format!("//{}:", Host::Member(*machine).ip()));
+        let failure =
+            (!model.machines(|_| true).into_iter().filter(hosts).any(has_run)).then(|| {
+                format!("{} promoted the learner {id:016x}, which has never started", promotion.at)
+            });
+        Some(Case { check: checks::PROMOTION_READY, at_ns: promotion.call_ns, failure })
+    };
+    calls.done().filter_map(check).collect()
 }
 
 fn is_change(call: &Done<'_>) -> bool {
@@ -141,15 +171,11 @@ pub(crate) struct Refusal {
 impl Refusal {
     /// Finds the change that was sent to `at` right after a linearizable `MemberList`, unless another change may have
     /// overlapped it. `time` is from its call until now.
-    pub(crate) fn find(
-        model: &mettle_observe::model::Model,
-        at: mettle_world::member::Member,
-        time: std::ops::Range<u64>,
-    ) -> Option<Refusal> {
+    pub(crate) fn find(model: &Model, at: Member, time: std::ops::Range<u64>) -> Option<Refusal> {
         let history = super::AdminHistory::of(model);
         let calls = history.calls();
         let refused = calls.0.iter().rfind(|it| {
-            (it.at, it.call_ns) == (at, time.start) && matches!(it.ending, super::Ending::Refused)
+            (it.at, it.call_ns) == (at, time.start) && matches!(it.ending, Ending::Refused)
         })?;
         let list = calls.lists().rfind(|it| {
             it.at == at && it.return_ns == time.start && Some(it.epoch) == model.epoch()

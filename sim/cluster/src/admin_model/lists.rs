@@ -58,7 +58,7 @@ fn omission(calls: &Calls, change: &Done<'_>, list: &Done<'_>) -> Option<String>
 }
 
 fn is_update_to(request: &Request, member: &Listed) -> bool {
-    matches!(request, Request::Update(id, url) if *id == member.id && member.peer_urls == [url.as_str()])
+    matches!(request, Request::Update(id, url) if *id == member.id && member.peer_urls.join(",") == *url)
 }
 
 fn invention(

@@ -12,7 +12,8 @@ mod tests;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use mettle_api::etcdserverpb::{AlarmMember, Member as Listed};
+use mettle_api::etcdserverpb::alarm_request::AlarmAction;
+use mettle_api::etcdserverpb::{AlarmMember, AlarmRequest, Member as Listed};
 use mettle_checker::history::Record;
 use mettle_excuses::Release;
 use mettle_observe::model::Model;
@@ -53,6 +54,17 @@ pub(crate) enum Request {
     Raise(AlarmMember),
     Disarm(AlarmMember),
     ListAlarms,
+}
+
+impl Request {
+    pub(crate) fn of_alarm(request: AlarmRequest) -> Request {
+        let alarm = AlarmMember { member_id: request.member_id, alarm: request.alarm };
+        match request.action() {
+            AlarmAction::Get => Request::ListAlarms,
+            AlarmAction::Activate => Request::Raise(alarm),
+            AlarmAction::Deactivate => Request::Disarm(alarm),
+        }
+    }
 }
 
 /// What a successful call returned.
@@ -211,13 +223,41 @@ impl Pending {
     }
 }
 
+/// The ids of the members whose changes have succeeded.
+#[cfg(madsim)]
+pub(crate) struct AcknowledgedChanges {
+    pub(crate) added: Vec<u64>,
+    /// The members that were only ever updated with success.
+    pub(crate) updated: Vec<u64>,
+}
+
+#[cfg(madsim)]
+pub(crate) fn acknowledged(model: &Model) -> AcknowledgedChanges {
+    let history = AdminHistory::of(model);
+    let calls = history.calls();
+    let updates = |is_done: bool| {
+        calls.0.iter().filter_map(move |call| match call.request {
+            Request::Update(id, _) if matches!(call.ending, Ending::Done { .. }) == is_done => {
+                Some(id)
+            }
+            _ => None,
+        })
+    };
+    let additions = calls.done().filter(|call| matches!(call.request, Request::Add { .. }));
+    AcknowledgedChanges {
+        added: additions.map(|call| call.reply.added).collect(),
+        updated: updates(true).filter(|id| updates(false).all(|other| other != *id)).collect(),
+    }
+}
+
 /// Checks the calls of a run that has ended. Returns the cases in the order of their times.
 pub(crate) fn check(model: &Model, server: &Capabilities, records: &[Record]) -> Vec<Case> {
     let history = AdminHistory::of(model);
     let calls = history.calls();
     let mut cases = lists::check(&calls, server.promotes_learners);
     cases.extend(changes::check_accepted(&calls));
-    cases.extend(alarms::check(&calls, records, &model.epochs(), server.rejects_nested_writes));
+    cases.extend(changes::check_promotions(&calls, model));
+    cases.extend(alarms::check(&calls, records, model));
     cases.sort_by_key(|it| it.at_ns);
     cases
 }

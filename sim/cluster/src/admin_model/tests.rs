@@ -1,8 +1,9 @@
 //! Tests of the model of membership and alarms.
 
 use mettle_api::etcdserverpb::AlarmType;
-use mettle_checker::context::Epoch;
-use mettle_checker::history::{self, PutRequest, PutResponse, Response};
+use mettle_checker::history::{self, PutRequest, PutResponse, RequestOp, Response};
+use mettle_excuses::table::NESTED_PUT;
+use mettle_observe::model::Impairment;
 use mettle_scenarios::checks;
 
 use super::*;
@@ -37,6 +38,10 @@ fn calls(all: impl IntoIterator<Item = (Request, Option<Reply>)>) -> Calls {
         Attempt { at: Member::first(), call_ns, request, ending }
     };
     Calls((0..).step_by(10).zip(all).map(call).collect())
+}
+
+fn three_members() -> Model {
+    Model::of(&mettle_spec::RunSpec::from(&crate::target::test_plan("members = 3")))
 }
 
 fn failed(cases: Vec<Case>) -> Vec<&'static str> {
@@ -85,7 +90,46 @@ fn an_alarm_forbids_puts_until_it_may_be_disarmed() {
     let broken = |call_ns| {
         let put = Record::called(0, 1, 1, call_ns, history::Request::Put(PutRequest::default()));
         let put = put.ok(call_ns + 3, Response::Put(PutResponse::default()));
-        failed(alarms::check(&calls, &[put], &[Epoch::default()], false))
+        failed(alarms::check(&calls, &[put], &three_members()))
     };
     assert_eq!([0, 4, 9].map(broken), [vec![], vec![checks::NOSPACE], vec![]]);
+}
+
+#[test]
+fn only_a_nested_put_may_pass_nospace() {
+    let is_accepted = |kind: AlarmType, depth, version| {
+        let alarm = AlarmMember { member_id: 7, alarm: kind.into() };
+        let mut txn = crate::generator::build::txn(vec![RequestOp::Put(PutRequest::default())]);
+        for _ in 1..depth {
+            txn = crate::generator::build::txn(vec![RequestOp::Txn(txn)]);
+        }
+        let call = Record::called(0, 1, 1, 5, history::Request::Txn(txn));
+        let call = call.ok(6, Response::Txn(history::TxnResponse::default()));
+        let model = three_members();
+        Versions::report(&model, Member::first(), version, 0);
+        let cases = alarms::check(&calls([done(Request::Raise(alarm))]), &[call], &model);
+        let is_accepted = failed(cases).is_empty();
+        assert_eq!(model.excuses().of(&NESTED_PUT), u64::from(is_accepted));
+        is_accepted
+    };
+    assert!(is_accepted(AlarmType::Nospace, 2, "3.5.30"));
+    assert!(!is_accepted(AlarmType::Nospace, 1, "3.5.30"));
+    assert!(!is_accepted(AlarmType::Corrupt, 2, "3.5.30"));
+    assert!(!is_accepted(AlarmType::Nospace, 2, "3.5.33"));
+}
+
+#[test]
+fn a_learner_that_has_never_started_must_not_be_promoted() {
+    let learner = Member::new(3);
+    let url = mettle_world::host::peer_url(learner);
+    let promoted = Listed { id: 9, peer_urls: vec![url.clone()], ..Listed::default() };
+    let calls = calls([
+        (Request::Add { url, is_learner: true }, None),
+        (Request::Promote(9), Some(Reply { members: vec![promoted], ..Reply::default() })),
+    ]);
+    let model = three_members();
+    model.impair(learner, Impairment::Stopped, 0);
+    assert_eq!(failed(changes::check_promotions(&calls, &model)), [checks::PROMOTION_READY]);
+    model.restore(learner, Impairment::Stopped, 5);
+    assert!(failed(changes::check_promotions(&calls, &model)).is_empty());
 }

@@ -18,7 +18,7 @@ use crate::target::executable::with_tls;
 
 impl Client {
     /// Undoes `with_tls`, so that the harness knows each member by one URL.
-    fn without_tls<'a>(&self, members: impl IntoIterator<Item = &'a mut pb::Member>) {
+    pub(super) fn without_tls<'a>(&self, members: impl IntoIterator<Item = &'a mut pb::Member>) {
         let urls = members.into_iter().flat_map(|it| &mut it.peer_urls);
         for url in urls.filter(|_| self.server.has_peer_tls) {
             *url = url.replace("https://", "http://");
@@ -26,7 +26,7 @@ impl Client {
     }
 
     /// Awaits a call that the model of membership and alarms follows.
-    async fn modelled<T>(
+    pub(super) async fn modelled<T>(
         &self,
         (at, request): (Member, Option<Request>),
         call: impl Future<Output = Result<T, Status>>,
@@ -180,10 +180,11 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<Vec<pb::Member>, Status> {
         let call = self.rpc(at, pb::MemberPromoteRequest { id }, deadline_ns);
-        Ok(self
-            .modelled((at, Some(Request::Promote(id))), call, |_| Reply::default())
-            .await?
-            .members)
+        let reply = |response: &mut pb::MemberPromoteResponse| {
+            self.without_tls(&mut response.members);
+            Reply { members: response.members.clone(), ..Reply::default() }
+        };
+        Ok(self.modelled((at, Some(Request::Promote(id))), call, reply).await?.members)
     }
 
     /// Asks `leader` to transfer leadership to member `target_id`.
@@ -220,12 +221,7 @@ impl Client {
         deadline_ns: u64,
     ) -> Result<pb::AlarmResponse, Status> {
         let request = pb::AlarmRequest { action: action.into(), member_id, alarm: kind.into() };
-        let alarm = pb::AlarmMember { member_id, alarm: kind.into() };
-        let modelled = match action {
-            AlarmAction::Get => Request::ListAlarms,
-            AlarmAction::Activate => Request::Raise(alarm),
-            AlarmAction::Deactivate => Request::Disarm(alarm),
-        };
+        let modelled = Request::of_alarm(request);
         let reply =
             |it: &mut pb::AlarmResponse| Reply { alarms: it.alarms.clone(), ..Reply::default() };
         self.modelled((at, Some(modelled)), self.rpc(at, request, deadline_ns), reply).await

@@ -12,7 +12,7 @@ use mettle_checker::history::{
 use mettle_checker::model::Span;
 use mettle_client::{
     Batch, Bytes, Cache, CacheOptions, Client, Consistency, Error, KeyRange, KeyValue, Listing,
-    Options, Outcome, Read, Write,
+    Login, Options, Outcome, Read, Write,
 };
 use mettle_observe::model::{Model, Role};
 use mettle_platform::transport::{Channel, Settings};
@@ -22,9 +22,11 @@ use mettle_world::member::Member;
 use mettle_world::stream::Stream;
 use tonic::{Code, Status};
 
+use super::accounts::{ROOT, password};
 use super::{ClientEnv, connection, error_answer, from_wire, relay};
 use crate::client::recorder::{CallResult, Recorder, WatchStream};
 use crate::generator::{build, cache::Source};
+use crate::target::Capabilities;
 
 /// The library chooses its member, so the history names none. The recorder ignores this one.
 const ANY: Member = Member::first();
@@ -56,6 +58,7 @@ impl Route {
         self,
         env: &ClientEnv,
         spec: &RunSpec,
+        server: Capabilities,
         model: &Model,
         stream: &mut Stream,
     ) -> Client {
@@ -80,7 +83,9 @@ impl Route {
         let is_near = spec.network.longest_latency() == spec.network.latency;
         let page_keys =
             if is_near && stream.below(2) == 0 { 20 + spec.traffic.keys as u32 / 8 } else { 1000 };
+        let needs_login = spec.traffic.access && !server.has_root_certificate;
         let options = Options {
+            login: needs_login.then(|| Login { user: ROOT.to_owned(), password: password(0) }),
             request_timeout: timeout,
             retry_for: timeout.max(Duration::from_nanos(spec.service.latency_ns)),
             page_keys,

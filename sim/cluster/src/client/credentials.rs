@@ -70,6 +70,11 @@ impl Client {
         }
     }
 
+    /// Returns whether a call would carry a certificate or a token. An account has no token before its first login.
+    pub(crate) fn has_identity(&self) -> bool {
+        self.account(self.takes_certificate()).is_none_or(|account| account.login().token.is_some())
+    }
+
     /// Returns whether a certificate counts on the route of the recorded calls.
     pub(super) fn takes_certificate(&self) -> bool {
         !self.is_indirect() && !self.transport.is_json()

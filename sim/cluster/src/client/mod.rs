@@ -10,6 +10,8 @@
 pub(crate) mod accounts;
 mod admin;
 #[cfg(madsim)]
+mod any_method;
+#[cfg(madsim)]
 mod cache;
 mod called;
 mod connection;
@@ -62,6 +64,7 @@ use tonic::{Status, Streaming, metadata::MetadataValue};
 
 #[cfg(madsim)]
 pub(crate) use self::{
+    any_method::typed,
     cache::{CacheClient, Route, cache_options},
     processes::ClientProcesses,
     raw::watch_request,

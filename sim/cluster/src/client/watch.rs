@@ -332,13 +332,11 @@ impl OpenStream<'_> {
         if let Some(tap) = &tap {
             (tap.on_response)(&answer);
         }
-        if self.client.server.orders_watch_cancels && self.watching.follows_a_cancel(&answer) {
+        if self.watching.follows_a_cancel(&answer) {
             recorder.looked(checks::WATCH_CANCEL);
         }
         recorder.arrived(self.on, self.now_ns(), answer);
-        if let Some(id) =
-            self.watching.passed_over().filter(|_| self.client.server.orders_watch_cancels)
-        {
+        if let Some(id) = self.watching.passed_over() {
             let member = self.on.member;
             let reason = format!(
                 "{member} ignored the cancel request for watcher {id} but responded to a later request"

@@ -2,6 +2,7 @@
 //!
 //! Without `cfg(madsim)` the members are real processes (see `target::real`), but the interface is the same.
 
+pub(crate) mod blame;
 pub(crate) mod fault_counters;
 #[cfg(madsim)]
 pub(crate) mod firewall;
@@ -22,6 +23,7 @@ use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_platform::BoxFuture;
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
 use mettle_scenarios::settings::Floor;
+use mettle_scenarios::tape::Step;
 use mettle_scenarios::{checks, time::MILLISECOND};
 use mettle_spec::{PlannedAction, RunSpec};
 #[cfg(madsim)]
@@ -107,6 +109,10 @@ impl RunContext {
     /// Returns whether clients add the edge cases that only the simulated Mettle is known to support.
     pub(crate) fn has_edge_cases(&self) -> bool {
         self.spec.edge_cases && self.capabilities().handles_edge_cases
+    }
+
+    pub(crate) fn has_scripted_rpcs(&self) -> bool {
+        self.spec.tape().is_some_and(|tape| tape.steps.iter().any(Step::is_rpc))
     }
 
     /// Records that a request was not served as written, if the scenario has a script.
@@ -372,7 +378,8 @@ impl RunContext {
         } else {
             self.direct_client(number)
         };
-        if stream.below(2) == 0 {
+        // A script that enables authentication has no user for these clients but root.
+        if stream.below(2) == 0 && (self.spec.traffic.access || !self.has_scripted_rpcs()) {
             client.set_credentials(client::Credentials::App);
         }
         client
@@ -400,10 +407,17 @@ impl RunContext {
         self.client(number).using(transport)
     }
 
+    pub(crate) fn signs_tokens(&self) -> bool {
+        self.target.signs_tokens(&self.spec)
+    }
+
     /// Boots the host for the client `number`, and returns a client on it.
     pub fn client(&self, number: ClientNumber) -> Client {
+        // Members ask for certificates only with `access`. A script that enables authentication needs tokens.
+        let has_root_certificate =
+            self.capabilities().has_root_certificate && self.spec.traffic.access;
         Client::new(self.client_env(number), number, self.spec.members, self.recorder.clone())
-            .calling(self.capabilities())
+            .calling(Capabilities { has_root_certificate, ..self.capabilities() })
             .with_model(self.model().clone())
             .with_edge_cases(self.has_edge_cases())
     }
@@ -420,7 +434,7 @@ impl RunContext {
             now_ns: Arc::new(move || environment.now_ns()),
             trace: self.environment.trace.clone(),
             election_ms: self.spec.cluster.election_ms,
-            is_http_apart: self.capabilities().has_gateway
+            is_http_apart: self.capabilities().takes_plan_settings
                 && certificate::is_http_apart(&self.spec),
         }
     }

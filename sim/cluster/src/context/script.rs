@@ -19,6 +19,9 @@ pub(crate) enum Miss {
     Indeterminate,
     /// It is a watch that was not created.
     Unwatched,
+    /// It is a call that could not be sent, or got no result to compare with the expected one.
+    #[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs send such calls"))]
+    Undecided,
 }
 
 const UNANSWERED: [Miss; 3] = [Miss::Unserved, Miss::Indeterminate, Miss::Unwatched];
@@ -69,6 +72,7 @@ impl Script {
     /// Returns the reasons why the run did not test the script `tape`.
     pub(crate) fn objections(&self, tape: &Tape) -> Vec<String> {
         let (redirected, elsewhere) = self.list(&[Miss::Redirected]);
+        let (undecided, open) = self.list(&[Miss::Undecided]);
         let (unwatched, _) = self.list(&[Miss::Unwatched]);
         let (failed, failures) = self.list(&UNANSWERED);
         // A watch has nothing to deliver if no operation succeeded.
@@ -79,6 +83,7 @@ impl Script {
         };
         let reasons = [
             (redirected > 0).then(|| format!("the script did not run as written: {elsewhere}")),
+            (undecided > 0).then(|| format!("a scripted call has no result: {open}")),
             is_vacuous.then(|| format!("no scripted request succeeded: {failures}")),
         ];
         reasons.into_iter().flatten().collect()

@@ -46,6 +46,17 @@ pub(crate) fn deviation(model: &Model, excuse: &Excuse, error: &str) -> bool {
     model.excuse(excuse, causes, &Failure::at(0_u64, 0, error))
 }
 
+/// Returns whether the release that a member runs excuses that it does not sync the names of its first files.
+#[cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs start executables"))]
+pub(crate) fn unsynced_first_files(
+    model: &Model,
+    member: Member,
+    release: Option<Release>,
+) -> bool {
+    let failure = Failure::at(member, 0, "names of the first files");
+    model.excuse(&table::UNSYNCED_FIRST_FILES, [Cause::running(member, release)], &failure)
+}
+
 /// Returns whether a `RangeStream` of this revision may end with `error`.
 pub(crate) fn overtaken_stream(model: &Model, revision: i64, error: &str) -> bool {
     model.excuses_now(&table::OVERTAKEN_STREAM, (revision <= 0).then_some(0_u64), 0_u64, error)

@@ -18,10 +18,19 @@ fn a_deviation_needs_a_release_that_has_it() {
     let is_excused = |error| deviation(&model, &table::SILENT_DENIAL, error);
     let silent = "Observe stream without a message";
     assert!(!is_excused(silent), "the release is unknown");
-    Versions::report(&model, M1, "3.8.0", 0);
+    Versions::report(&model, M1, "2.3.8", 0);
     assert!(!is_excused(silent));
-    Versions::report(&model, M2, "3.4.23", 0);
+    Versions::report(&model, M2, "3.8.0-alpha.0", 0);
     assert!(is_excused(silent) && !is_excused("Lock without a message"));
+    let is_stale = |model| deviation(model, &table::STALE_TOKEN, "token of a lost history");
+    assert!(is_stale(&model) && !is_stale(&Model::default()));
+}
+
+#[test]
+fn only_etcd_may_leave_its_first_files_unsynced() {
+    let model = Model::default();
+    assert!(unsynced_first_files(&model, M1, Some(Release(3, 8, 0))));
+    assert!(!unsynced_first_files(&model, M1, None));
 }
 
 #[test]

@@ -28,6 +28,7 @@ pub(crate) mod paging;
 mod range;
 mod record_replay;
 mod reference;
+pub(crate) mod rpc;
 mod txn;
 mod values;
 mod watch;

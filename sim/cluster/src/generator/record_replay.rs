@@ -280,6 +280,8 @@ pub fn check(tape: &Tape) -> Result<(), String> {
             super::access::Operation::of(step).map_err(wrong)?;
         } else if step.is_cache() {
             super::cache::Operation::of(step).map_err(wrong)?;
+        } else if step.is_rpc() {
+            super::rpc::Call::of(step).map_err(wrong)?;
         } else {
             operation(step, &nothing).map_err(wrong)?;
         }

@@ -128,7 +128,7 @@ pub async fn converge(run: &RunContext, client: Client) -> Convergence {
     let progress = Progress { client: Some(client), ..Progress::new(run) };
     match progress.through(Stage::Converging).await.expect("the last phase has a result") {
         Convergence::Missed { reason } if run.excuses_outage("converge") => {
-            Convergence::NotOwed { reason }
+            Convergence::NotOwed { reason: format!("no intact quorum was left: {reason}") }
         }
         Convergence::Missed { reason } => {
             let (exits, gone) = (run.cluster.exits(), run.cluster.gone());

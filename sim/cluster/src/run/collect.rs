@@ -28,15 +28,12 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
     with_sent(ledger.model(), |it| *it = recorder.wire_forms(std::mem::take));
 }
 
-/// Reports the first violation of each check of membership and alarms.
 fn check_administration(run: &RunContext, records: &[Record]) {
-    let mut reported = Vec::new();
     for Case { check: rule, at_ns, failure } in
         admin_model::check(run.model(), &run.capabilities(), records)
     {
         run.count_case(rule);
-        if let Some(reason) = failure.filter(|_| !reported.contains(&rule)) {
-            reported.push(rule);
+        if let Some(reason) = failure {
             run.recorder.broken(Breach { rule, reason, at_ns });
         }
     }

@@ -25,6 +25,8 @@ mod isolated_leader;
 #[cfg(not(madsim))]
 mod processes;
 #[cfg(madsim)]
+mod quota;
+#[cfg(madsim)]
 mod replicas;
 mod rpc_listing;
 #[cfg(madsim)]

@@ -21,7 +21,7 @@ use rand::RngCore;
 use super::{
     Options, Subject, collect, inspect, isolated_leader, replicas, rpc_listing, status_poller,
 };
-use super::{divergence, wal_checks};
+use super::{divergence, quota, wal_checks};
 use crate::client::recorder::Recorder;
 use crate::context::RunContext;
 use crate::context::ledger::FaultLedger;
@@ -130,6 +130,7 @@ fn start(spec: Arc<RunSpec>, options: Options, workload_recorder: WorkloadRecord
     let (net, disk) = (net_config(spec.plan()), disk_config(spec.plan()));
     let config = EnvironmentConfig { net, disk, event_ns: spec.disk.event_ns };
     let mut environment = Environment::new(Streams::forked(spec.seed, fork), config, trace);
+    environment.disk.set_sector_bytes(spec.disk.unsynced.sector_bytes);
     environment.disk = environment.disk.clone().with_set_aside(target.set_aside_directory());
     target.prepare_machines(&mut environment);
     let observer = Observer::new(environment.clone(), &spec, target.observer_options(&spec));
@@ -306,6 +307,7 @@ fn outcome(spec: &RunSpec, collected: &Collected, trace: &Trace) -> Outcome {
         outcome.examined.extend(wal_checks::finish(run).counts());
         collect::recordings(run, &mut outcome);
         workload::collect(run, &mut outcome);
+        quota::excuse(run, &mut outcome);
         outcome.consequences.extend(run.ledger.take_counters());
         outcome.timeline.stops = exits;
         describe_members(run, &mut outcome);

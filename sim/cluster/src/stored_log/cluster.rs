@@ -164,6 +164,23 @@ impl ClusterLogs {
         self.committed.get(&index).map(|(committed, _)| *committed == term)
     }
 
+    /// Returns the committed entry at `index`. Beyond the commit indexes in the WALs, the newest log has it.
+    pub(super) fn committed_entry(&self, index: u64) -> Option<&Entry> {
+        let in_newest_log = || {
+            let last =
+                |log: &&MemberLog| log.terms.last_key_value().map(|(index, term)| (*term, *index));
+            self.members.values().max_by_key(last)?.terms.get(&index).copied()
+        };
+        let term = self.committed.get(&index).map(|(term, _)| *term).or_else(in_newest_log)?;
+        self.stored.get(&(index, term)).map(|stored| &stored.entry)
+    }
+
+    /// Returns the members whose WALs lack the last entry with this request, if others hold it.
+    pub(super) fn lacking(&self, hash: u64) -> Option<Vec<Member>> {
+        let holders = &self.possible_entries(hash).last()?.holders;
+        Some(self.members.keys().copied().filter(|member| !holders.contains(member)).collect())
+    }
+
     /// Returns a lower bound on the quorum that commits `index`. An addition counts once its member has started, since
     /// it may be rejected when it is applied. The latest one does not, since the leader may not have applied it.
     fn quorum_at(&self, index: u64) -> usize {

@@ -13,8 +13,16 @@ use mettle_world::environment::Environment;
 use mettle_world::member::Member;
 
 use super::cluster::ClusterLogs;
+use super::databases::{self, Case, Observation};
 use super::member::MemberLog;
-use super::{Files, NewDecoder, WalDecoder, WalRecord, Write};
+use super::{
+    Change, Content, Effect, Entry, Fact, Files, NewDecoder, WalDecoder, WalRecord, Write,
+};
+use crate::admin_model::{self, AcknowledgedChanges};
+use crate::context::blame::Blame;
+
+/// The most violations that a run keeps.
+const VIOLATIONS_MAX: usize = 10_000;
 
 /// The checks of a run's WALs. They do nothing unless its target has a decoder.
 #[derive(Default)]
@@ -30,10 +38,41 @@ struct Follower {
     /// Each member's decoder, and when it last found its WAL whole (ns).
     decoders: BTreeMap<Member, (Box<dyn WalDecoder>, u64)>,
     cases: Cases,
-    /// The first violation of each check, with its time (ns). Later ones usually follow from it.
+    /// The databases that have been durable in this epoch.
+    databases: Vec<Observation>,
+    /// Each violation, with its time (ns). One may be a known failure, and the next not.
     violations: Vec<(&'static str, String, u64)>,
     /// Whether the checks have covered the whole run so far.
     is_complete: bool,
+}
+
+/// An epoch's log, and what the clients know about its entries.
+struct AcknowledgedLog<'a> {
+    logs: &'a ClusterLogs,
+    changes: AcknowledgedChanges,
+}
+
+impl databases::Log for AcknowledgedLog<'_> {
+    fn committed(&self, index: u64) -> Option<&Entry> {
+        self.logs.committed_entry(index)
+    }
+
+    fn is_acknowledged(&self, entry: &Entry, effect: &Effect) -> bool {
+        match (&entry.content, &effect.fact, &effect.change) {
+            (Content::Write(write), ..) => self.logs.has_no_further_entry(write.hash()),
+            (_, Fact::Member(id) | Fact::PeerUrls(id), Change::Create(_)) => {
+                // Two requests within a second get the same id, and only the last must have added it.
+                let mut later = (entry.index + 1..).map_while(|index| self.committed(index));
+                let adds = |other: &Effect| {
+                    other.fact == effect.fact && matches!(other.change, Change::Create(_))
+                };
+                self.changes.added.contains(id)
+                    && !later.any(|entry| entry.effects.iter().any(adds))
+            }
+            (_, Fact::PeerUrls(id), _) => self.changes.updated.contains(id),
+            _ => false,
+        }
+    }
 }
 
 impl Files for DurableView<'_> {
@@ -61,6 +100,7 @@ impl StoredLogs {
             epoch: Some(0),
             logs,
             decoders,
+            databases: Vec::new(),
             cases,
             violations,
             is_complete: true,
@@ -74,16 +114,17 @@ impl StoredLogs {
         let result = follower.applies().then(|| work(follower));
         let at_ns = follower.environment.now_ns();
         for (rule, reason) in std::mem::take(&mut follower.logs.violations) {
-            if follower.violations.iter().all(|it| it.0 != rule) {
-                follower.violations.push((rule, reason, at_ns));
-            }
+            follower.report(rule, reason, at_ns);
         }
         result
     }
 
     /// Reports that a sync of a member has completed.
     pub fn synced(&self, member: Member) {
-        self.with(|it| it.read(member));
+        self.with(|follower| {
+            follower.read(member);
+            follower.read_database(member);
+        });
     }
 
     /// Reports that a member is about to start.
@@ -105,11 +146,9 @@ impl StoredLogs {
     pub(crate) fn finish(&self) -> Option<Findings> {
         self.with(Follower::read_all);
         let mut follower = self.0.lock().expect("no holder panics").take()?;
-        for (check, count) in follower.logs.cases.counts() {
-            follower.cases.add(check, count);
-        }
-        let Follower { cases, violations, logs, is_complete, .. } = follower;
-        let logs = (is_complete && violations.is_empty()).then_some(logs);
+        let is_sound = follower.is_complete && follower.violations.is_empty();
+        let logs = Some(follower.end_epoch()).filter(|_| is_sound);
+        let Follower { cases, violations, .. } = follower;
         Some(Findings { cases, violations, logs })
     }
 }
@@ -160,12 +199,61 @@ impl Follower {
         self.epoch.is_some()
     }
 
-    fn end_epoch(&mut self) {
-        for (check, cases) in std::mem::take(&mut self.logs).cases.counts() {
+    /// Completes the checks of the epoch, and returns its logs.
+    fn end_epoch(&mut self) -> ClusterLogs {
+        let logs = std::mem::take(&mut self.logs);
+        for (check, cases) in logs.cases.counts() {
             self.cases.add(check, cases);
         }
+        self.check_databases(&logs);
         self.decoders.clear();
         self.is_complete = false;
+        logs
+    }
+
+    fn report(&mut self, rule: &'static str, reason: String, at_ns: u64) {
+        if self.violations.len() < VIOLATIONS_MAX {
+            self.violations.push((rule, reason, at_ns));
+        } else {
+            self.model.end_check(rule);
+        }
+    }
+
+    fn read_database(&mut self, member: Member) {
+        let Some((decoder, _)) = self.decoders.get_mut(&member) else { return };
+        let at_ns = self.environment.now_ns();
+        match self.environment.disk.view_durable(member, |files| decoder.read_database(&files)) {
+            Some(Ok(database)) if !self.model.is_outside(member) => {
+                self.databases.push(Observation { member, at_ns, database });
+            }
+            Some(Err(defect)) => {
+                self.model.not_checked(format!("a durable database of {member}, which {defect}"));
+            }
+            _ => {}
+        }
+    }
+
+    fn check_databases(&mut self, logs: &ClusterLogs) {
+        let is_log_sound = self.violations.is_empty();
+        let log = AcknowledgedLog { logs, changes: admin_model::acknowledged(&self.model) };
+        let observations = std::mem::take(&mut self.databases);
+        for Case { check, at_ns, failure } in
+            databases::check(observations, &log, self.epoch == Some(0))
+        {
+            self.cases.add(check, true);
+            let Some(reason) = failure else { continue };
+            if check == checks::DATABASE_INDEX {
+                let time = display::time(at_ns);
+                self.model.not_checked(format!(
+                    "the databases from {time} on, which are ahead of the WALs"
+                ));
+                // A violation in the WALs has already said why.
+                if !is_log_sound {
+                    continue;
+                }
+            }
+            self.report(check, reason, at_ns);
+        }
     }
 
     /// Decodes a member's whole WAL.
@@ -253,6 +341,9 @@ impl Follower {
                 display::request(&record.request)
             )
         });
+        if let Some((reason, lacking)) = failure.as_ref().zip(self.logs.lacking(hash)) {
+            Blame::of(&self.model).add(reason, &lacking);
+        }
         self.logs.verify(checks::COMMITTED_DURABLE, failure);
         let header = record.response.as_ref().and_then(Response::header);
         self.logs.acknowledge(hash, header.map(|it| it.revision));

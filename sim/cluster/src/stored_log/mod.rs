@@ -1,10 +1,13 @@
 //! Checks Raft's invariants from the durable bytes of the members' WALs, for a server that reports no events.
 //!
 //! The target supplies a [`WalDecoder`], and reports each start and each sync. `member` follows one WAL, and `cluster`
-//! compares them with each other and with the acknowledged writes. The checks apply within each epoch.
+//! compares them with each other and with the acknowledged writes. `databases` compares the members'
+//! databases with each other and with the log. The checks apply within each epoch.
 #![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated disks can be read"))]
 
 mod cluster;
+mod databases;
+mod facts;
 #[cfg(madsim)]
 mod follow;
 mod member;
@@ -13,7 +16,9 @@ mod tests;
 mod write;
 
 use std::ops::Range;
+use std::sync::Arc;
 
+pub use facts::{Change, Database, Effect, Fact, Guard};
 #[cfg(madsim)]
 pub use follow::StoredLogs;
 pub use write::Write;
@@ -21,7 +26,7 @@ pub use write::Write;
 pub(crate) use write::shown;
 
 /// Creates a decoder that has read nothing.
-pub type NewDecoder = fn() -> Box<dyn WalDecoder>;
+pub type NewDecoder = Arc<dyn Fn() -> Box<dyn WalDecoder> + Send + Sync>;
 
 /// Decodes one member's WAL as it grows.
 pub trait WalDecoder: Send {
@@ -30,6 +35,9 @@ pub trait WalDecoder: Send {
 
     /// Returns the place of the last record.
     fn end(&self) -> Option<Place>;
+
+    /// Returns the member's database, or why it cannot be read, if it has changed since the last call.
+    fn read_database(&mut self, files: &dyn Files) -> Option<Result<Database, String>>;
 }
 
 /// The durable bytes in a member's data directory.
@@ -78,6 +86,8 @@ pub struct Entry {
     /// The hash of its bytes.
     pub hash: u64,
     pub content: Content,
+    /// What it does to a database, besides its keys.
+    pub effects: Vec<Effect>,
 }
 
 #[derive(Clone, Debug)]

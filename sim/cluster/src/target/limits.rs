@@ -14,12 +14,16 @@ pub const PROBE_PREFIX: &str = "limit ";
 
 /// Returns settings with the limits that Mettle puts on a request.
 pub fn of_requests(spec: &RunSpec) -> ClusterSettings {
+    with_lowered(|name| spec.lowered(name))
+}
+
+/// Like [`of_requests`], given the value of each limit that is not the default.
+pub(crate) fn with_lowered(lowered: impl Fn(&str) -> Option<usize>) -> ClusterSettings {
     let defaults = ClusterSettings::default();
     ClusterSettings {
-        max_txn_ops: spec.lowered("max-txn-ops").unwrap_or(defaults.max_txn_ops),
-        max_request_bytes: spec
-            .lowered("max-request-bytes")
-            .map_or(defaults.max_request_bytes, |it| it as u64),
+        max_txn_ops: lowered("max-txn-ops").unwrap_or(defaults.max_txn_ops),
+        max_request_bytes: lowered("max-request-bytes")
+            .map_or(defaults.max_request_bytes, |bytes| bytes as u64),
         ..defaults
     }
 }

@@ -39,8 +39,8 @@ pub use process::{Boot, Cause, Ended, Process};
 pub use scope::Scope;
 pub use tool_run::ToolRun;
 pub use tools::{
-    Backup, DrillSettings, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage, Settings,
-    StoredKey, Tools,
+    Backup, Bucket, DrillSettings, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage,
+    Settings, StoredKey, Tools,
 };
 
 /// Where Mettle's server keeps the files that a repair has replaced.
@@ -99,9 +99,15 @@ pub trait Target: Send + Sync + 'static {
         true
     }
 
-    /// Returns the value of one of Mettle's [`limits`], if the run lowers it.
+    /// Returns the value that the user has given one of etcd's flags, which replaces the plan's.
+    fn own_setting(&self, _flag: &str) -> Option<&str> {
+        None
+    }
+
+    /// Returns the value of one of the server's [`limits`], if the user or the run changes it.
     fn lowered_limit(&self, spec: &RunSpec, name: &str) -> Option<usize> {
-        spec.lowered(name).filter(|_| self.capabilities().takes_plan_settings)
+        let planned = spec.lowered(name).filter(|_| self.capabilities().takes_plan_settings);
+        self.own_setting(name).and_then(|value| value.parse().ok()).or(planned)
     }
 
     /// Returns whether the server's tokens are signed, and so stay valid without its state.

@@ -8,10 +8,13 @@ use mettle_scenarios::checks::{self, Anomaly};
 const BEYOND_ETCD: [&str; 2] = ["session", "watch.live"];
 
 /// The checks during a run that etcd must pass too.
-const EXECUTABLE: [&str; 19] = [
+const EXECUTABLE: [&str; 26] = [
     "alarm.corrupt",
     "alarm.disarm_one",
     "alarm.nospace",
+    "database.equal",
+    "database.follows_log",
+    "database.index",
     "kubernetes.cache",
     "kubernetes.progress",
     "member.added",
@@ -20,13 +23,17 @@ const EXECUTABLE: [&str; 19] = [
     "member.change_once",
     "member.invalid_change",
     "member.promoted",
+    "member.promotion_ready",
     "member.responses",
     "member.started_quorum",
     "raft.commit_durable",
     "raft.committed_equal",
     "raft.log_matching",
     "raft.one_vote",
+    "rpc.expected",
+    "rpc.permission",
     "state.digests_equal",
+    "stream.cancel",
     "wal.recovery",
 ];
 

@@ -1,5 +1,6 @@
 //! The parts of Mettle's server that a run calls directly: its offline tools, its proxy, and members on spare machines.
 
+use std::ops::Range;
 use std::panic::PanicHookInfo;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,6 +16,9 @@ use mettle_world::member::Member;
 /// Key, value, and `[create_revision, mod_revision, version, lease]`.
 pub type StoredKey = (Blob, Blob, [i64; 4]);
 
+/// The keys and values of a bucket of a bbolt file.
+pub type Bucket = Vec<(Vec<u8>, Vec<u8>)>;
+
 /// The code of Mettle's server. The futures are boxed, so that none of it is compiled into this crate.
 pub trait Tools: Send + Sync + 'static {
     /// Returns the names of the server's probes.
@@ -22,6 +26,13 @@ pub trait Tools: Send + Sync + 'static {
 
     /// Parses a snapshot file. Returns its revision and its live keys in key order.
     fn read_snapshot(&self, file: Vec<u8>) -> Result<(i64, Vec<StoredKey>), String>;
+
+    /// Returns the keys and values of each of these buckets of a bbolt file. `read` returns the file's bytes in a range.
+    fn read_buckets(
+        &self,
+        read: &dyn Fn(Range<u64>) -> Vec<u8>,
+        names: &[&str],
+    ) -> Result<Vec<Bucket>, String>;
 
     /// Runs `mettled snapshot save` on the data directory of a stopped member. Returns `None` if it refuses.
     fn save(&self, settings: &Settings, platform: &Platform) -> BoxFuture<'static, Option<Backup>>;

@@ -11,6 +11,7 @@ use mettle_plans::planner::{rule_of, step_of, unmet_need};
 use mettle_reports::timeline::Topic;
 use mettle_reports::verdict::{HISTORY_SKIPS, NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::settings::Floor;
+use mettle_scenarios::tape::Step;
 use mettle_world::member::Member;
 
 use super::Finished;
@@ -47,10 +48,16 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     });
     let mut unrun: Vec<_> = steps.collect();
     if required(Floor::WRITTEN_OPERATIONS) > 0 && run.context.is_some() {
-        let script = spec.tape().into_iter().flat_map(|it| &it.steps).map(|it| it.name);
-        let unsent = script.filter(|name| !ledger.model().has_begun(*name));
-        let reason = "its client was still busy when the traffic ended";
-        unrun.extend(unsent.map(|name| format!("operation {name} did not run: {reason}")));
+        let script = spec.tape().into_iter().flat_map(|it| &it.steps);
+        let unsent = script.filter(|step| !ledger.model().has_begun(step.name));
+        unrun.extend(unsent.map(|step| {
+            let reason = if step.is_rpc() && outcome.is_from_outside {
+                "`rpc` needs the simulator"
+            } else {
+                "its client was still busy when the traffic ended"
+            };
+            format!("operation {} did not run: {reason}", step.name)
+        }));
         unrun.extend(
             spec.tape().into_iter().flat_map(|it| Script::of(ledger.model()).objections(it)),
         );
@@ -80,6 +87,11 @@ fn note_departures(Finished { spec, outcome, ledger, .. }: Finished<'_>) {
     let (model, script) = (ledger.model(), Script::of(ledger.model()));
     if let Some(note) = script.unanswered() {
         model.not_checked(note);
+    }
+    if outcome.is_from_outside
+        && spec.tape().is_some_and(|tape| tape.steps.iter().any(Step::is_rpc))
+    {
+        model.not_checked("the scenario's `rpc` calls, which need the simulator".to_owned());
     }
     if !spec.traffic.access {
         return;
@@ -153,10 +165,7 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
         model.annotate(Topic::Stopped, Some(member), time, "stopped by the operator".to_owned());
     }
     if let Convergence::NotOwed { reason } = &outcome.convergence {
-        model.not_checked_for(
-            u64::MAX,
-            format!("the final state, because no intact quorum was left: {reason}"),
-        );
+        model.not_checked_for(u64::MAX, format!("the final state, because {reason}"));
     }
     if run.context.is_none() {
         model.not_checked_for(
@@ -165,6 +174,8 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
         );
     }
     note_departures(run);
+    // These come last, because they are the same in every run.
+    run.target.capabilities().gaps().for_each(|gap| model.not_checked(gap.to_owned()));
     let skipped = skipped_tests(run).filter(|_| verdict.verdict == Status::Pass);
     let note = |reason| finding(Status::Unknown, NOT_CHECKED, reason);
     verdict.notes.extend(model.unchecked().into_iter().chain(skipped).map(note));

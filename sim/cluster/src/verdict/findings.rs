@@ -169,18 +169,11 @@ fn unavailability(check: &ServiceCheck) -> Option<Finding> {
 
 /// Returns the violations that the history checker found, and its inconclusive checks.
 fn history(judgement: &Report, records: &[Record]) -> (Vec<Finding>, Vec<Finding>) {
-    // A record's id is its index in `records`.
-    let ended_ns =
-        |id: &u64| records.get(*id as usize).map(|it| it.return_ns.unwrap_or(it.call_ns));
     let (mut broken, mut inconclusive) = (Vec::new(), Vec::new());
     for check in &judgement.checks {
         match &check.verdict {
             Ruling::Legal => {}
-            Ruling::Broken(violation) => broken.push(Finding {
-                at_ns: violation.evidence.iter().filter_map(ended_ns).max(),
-                records: violation.evidence.clone(),
-                ..finding(Status::Broken, violation.checker, violation.reason.clone())
-            }),
+            Ruling::Broken(violation) => broken.push(unnamed(violation, records)),
             Ruling::Unknown(doubt) => inconclusive.push(Finding {
                 records: doubt.evidence.clone(),
                 ..finding(Status::Unknown, doubt.checker, doubt.reason.clone())
@@ -193,18 +186,42 @@ fn history(judgement: &Report, records: &[Record]) -> (Vec<Finding>, Vec<Finding
     (broken, inconclusive)
 }
 
-/// Returns the named violations of a history. `times` dates those that have no record as evidence.
+fn unnamed(violation: &mettle_checker::Violation, records: &[Record]) -> Finding {
+    // A record's id is its index in `records`.
+    let ended_ns =
+        |id: &u64| records.get(*id as usize).map(|it| it.return_ns.unwrap_or(it.call_ns));
+    // That flag belongs to `mettle-check`. A run knows its cluster's settings.
+    let reason = match violation.reason.split_once("; pass --believe ") {
+        Some((reason, _)) => reason.to_owned(),
+        None => violation.reason.clone(),
+    };
+    Finding {
+        at_ns: violation.evidence.iter().filter_map(ended_ns).max(),
+        records: violation.evidence.clone(),
+        ..finding(Status::Broken, violation.checker, reason)
+    }
+}
+
+/// Returns a violation of a history as a verdict shows it.
+pub(super) fn of_violation(violation: &mettle_checker::Violation, records: &[Record]) -> Finding {
+    let mut finding = unnamed(violation, records);
+    name(&mut finding);
+    finding
+}
+
+/// Returns the findings of a history. `times` dates the violations that have no record as evidence.
 pub(super) fn of_history(
     report: &Report,
     records: &[Record],
     times: &BTreeMap<&str, u64>,
 ) -> Vec<Finding> {
-    let (mut broken, _) = history(report, records);
-    for finding in &mut broken {
+    let (mut findings, inconclusive) = history(report, records);
+    for finding in &mut findings {
         name(finding);
         finding.at_ns = finding.at_ns.or(times.get(&*finding.checker).copied());
     }
-    broken
+    findings.extend(inconclusive);
+    findings
 }
 
 /// Returns the violations detected during the run, including unexplained exits and panics.

@@ -53,12 +53,11 @@ pub(crate) fn context(
         return None;
     }
     let mut context = Context::default();
-    context.election_timeout_ms = spec.cluster.election_ms;
-    if target.capabilities().handles_edge_cases {
-        context.max_txn_ops = target.lowered_limit(spec, "max-txn-ops");
-        context.max_request_bytes =
-            target.lowered_limit(spec, "max-request-bytes").map(|it| it as u64);
-    }
+    let own_election_ms = target.own_setting("election-timeout").and_then(|ms| ms.parse().ok());
+    context.election_timeout_ms = own_election_ms.unwrap_or(spec.cluster.election_ms);
+    context.max_txn_ops = target.lowered_limit(spec, "max-txn-ops");
+    context.max_request_bytes =
+        target.lowered_limit(spec, "max-request-bytes").map(|bytes| bytes as u64);
     context.clock_gain_ns = model.clock_gain_ns();
     for (member, time) in [Impairment::ChangingMembership, Impairment::Displaced]
         .into_iter()

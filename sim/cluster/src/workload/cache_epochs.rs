@@ -128,7 +128,7 @@ async fn return_late(run: RunContext) {
     }
     let (env, mut stream) =
         (run.client_env(number), run.environment.streams.open("late cache", 0, 0));
-    let library = Route::Direct.connect(&env, &run.spec, model, &mut stream);
+    let library = Route::Direct.connect(&env, &run.spec, run.capabilities(), model, &mut stream);
     let cache = Cache::new(library.clone(), KeyRange::prefix(""), cache_options(&env, &mut stream));
     let mut client = CacheClient::new(env, number, run.recorder.clone(), library, cache.clone());
     loop {

@@ -49,7 +49,8 @@ async fn one_after_another(run: &RunContext, client: &Client) {
             }
         };
         // With authentication, the port of the gateway may be forwarded to the common listener.
-        if run.spec.limits.http_apart == 1 || !matches!(unfit, MalformedRequest::Misaddressed) {
+        let is_apart = run.spec.limits.http_apart == 1 && run.capabilities().takes_plan_settings;
+        if is_apart || !matches!(unfit, MalformedRequest::Misaddressed) {
             let response = client.ask_unfit(member, unfit, deadline_ns).await;
             check_error(run, member, response, unfit.refusal());
         }

@@ -107,11 +107,8 @@ impl Lanes {
                 Source::Own(Own::new(own(self.number.get()), streams, name, traffic))
             }
             (None, None) => {
-                let limits = if self.run.capabilities().handles_edge_cases {
-                    crate::target::limits::of_requests(spec)
-                } else {
-                    mettle_checker::ClusterSettings::default()
-                };
+                let lowered = |name: &str| self.run.target.lowered_limit(spec, name);
+                let limits = crate::target::limits::with_lowered(lowered);
                 let generator =
                     Generator::with_edge_cases(streams, name, traffic.clone(), spec.edge_cases);
                 Source::Drawn(Box::new(generator.with_limits(limits)))

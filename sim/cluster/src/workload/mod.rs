@@ -35,6 +35,8 @@ mod request_sizes;
 mod reserved_keys;
 #[cfg(madsim)]
 pub(crate) mod retention;
+#[cfg(madsim)]
+mod rpc;
 mod schedule;
 #[cfg(madsim)]
 mod slow_readers;
@@ -75,6 +77,8 @@ const ALL: &[Workload] = &[
     #[cfg(madsim)]
     key_races::WORKLOAD,
     kubernetes::WORKLOAD,
+    #[cfg(madsim)]
+    rpc::WORKLOAD,
 ];
 
 /// A kind of client.

@@ -41,7 +41,8 @@ async fn link(run: RunContext, env: ClientEnv) -> LinkedProxy {
     let address = SocketAddr::new(Host::Client(ClientNumber::PROXY).ip(), CLIENT_PORT);
     let listener = env.net.listen(address).await.expect("the proxy's host has no other listener");
     let mut stream = run.environment.streams.open("proxy", 0, 0);
-    let client = Route::Direct.connect(&env, &run.spec, run.model(), &mut stream);
+    let client =
+        Route::Direct.connect(&env, &run.spec, run.capabilities(), run.model(), &mut stream);
     let options = ProxyOptions {
         // With a prefix, some watchers and reads are outside the cache.
         cache_prefix: ["", "", "k"][stream.below(3) as usize].into(),

@@ -122,7 +122,12 @@ pub(crate) async fn forgets(run: RunContext, kept_ns: u64) {
 /// Adds the automatic compactions to the history as calls with an unknown outcome: one for each compact revision that a
 /// watcher was cancelled with, and one for the final revision of each epoch.
 pub(super) fn record_compactions(run: &RunContext, outcome: &mut Outcome) {
-    let Some(kept_ns) = kept_ns(run) else { return };
+    let own_retention = run.target.own_setting("auto-compaction-retention");
+    let own_kept_ns = own_retention.filter(|retention| *retention != "0").map(|_| {
+        run.model().not_checked("which revisions --auto-compaction-retention keeps".to_owned());
+        0
+    });
+    let Some(kept_ns) = own_kept_ns.or(kept_ns(run)) else { return };
     let ended = run.model().epochs().into_iter().filter(|it| it.ended_ns.is_some());
     let last = ended.filter_map(|epoch| {
         let records = epoch.records(&outcome.records);

@@ -3,17 +3,19 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::SocketAddr;
+use std::ops::Range;
 use std::panic::PanicHookInfo;
 
 use mettle_checker::history::Blob;
 use mettle_cluster::target::{
-    Backup, DrillSettings, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage, Settings,
-    StoredKey, ToolRun, Tools,
+    Backup, Bucket, DrillSettings, LinkedProxy, Placement, ProxyOptions, RestoreOptions, Salvage,
+    Settings, StoredKey, ToolRun, Tools,
 };
 use mettle_platform::{BoxFuture, Platform, blocking, transport};
 use mettle_scenarios::Plan;
 use mettle_server::api::AccessConfig;
 use mettle_server::auth::AuthConfig;
+use mettle_server::bolt;
 use mettle_server::config::{Config, InitialMember};
 use mettle_server::etcd_file::{Reader, SkippedChecks, Writer};
 use mettle_server::limits::Limits;
@@ -29,6 +31,16 @@ use super::{config, parse_flags};
 
 pub(crate) struct ServerTools;
 
+/// A file that a function reads in parts.
+struct Ranges<'a>(&'a dyn Fn(Range<u64>) -> Vec<u8>);
+
+impl bolt::Source for Ranges<'_> {
+    fn read_at(&self, offset: u64, bytes: usize) -> std::io::Result<Vec<u8>> {
+        let part = (self.0)(offset..offset + bytes as u64);
+        if part.len() == bytes { Ok(part) } else { Err(std::io::ErrorKind::UnexpectedEof.into()) }
+    }
+}
+
 impl Tools for ServerTools {
     fn probes(&self) -> &'static [&'static str] {
         mettle_server::probe::NAMES
@@ -37,6 +49,24 @@ impl Tools for ServerTools {
     fn read_snapshot(&self, file: Vec<u8>) -> Result<(i64, Vec<StoredKey>), String> {
         // A file belongs to no member, but a finding needs one.
         ToolRun { command: "snapshot status", member: Member::first() }.call(|| read_snapshot(file))
+    }
+
+    fn read_buckets(
+        &self,
+        read: &dyn Fn(Range<u64>) -> Vec<u8>,
+        names: &[&str],
+    ) -> Result<Vec<Bucket>, String> {
+        let file = bolt::File::open(Ranges(read)).map_err(|error| error.to_string())?;
+        let bucket = |name: &&str| {
+            let mut items = Bucket::new();
+            let mut keep = |key: &[u8], value: &[u8]| {
+                items.push((key.to_vec(), value.to_vec()));
+                Ok(())
+            };
+            file.items(name, &mut keep).map_err(|error| error.to_string())?;
+            Ok(items)
+        };
+        names.iter().map(bucket).collect()
     }
 
     fn save(&self, settings: &Settings, platform: &Platform) -> BoxFuture<'static, Option<Backup>> {

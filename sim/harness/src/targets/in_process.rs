@@ -40,13 +40,21 @@ impl Target for InProcess {
 
     /// Only a simulated build runs a member inside this process.
     fn capabilities(&self) -> Capabilities {
-        let is_mettle = cfg!(madsim) && self.0.is_mettle();
+        let has_maintenance_api = self.0.system.has_hashes();
+        if !cfg!(madsim) {
+            return Capabilities { has_maintenance_api, ..Capabilities::default() };
+        }
+        if self.0.is_mettle() {
+            return Capabilities { has_maintenance_api, ..Capabilities::BUILT_IN };
+        }
+        // Another system has only etcd's API. It runs on the simulator's platform, with its hook and all its disk faults.
         Capabilities {
-            has_maintenance_api: self.0.system.has_hashes(),
-            handles_edge_cases: is_mettle,
-            frees_client_resources: is_mettle,
-            follows_recovery_tables: is_mettle,
-            ..if cfg!(madsim) { Capabilities::BUILT_IN } else { Capabilities::default() }
+            has_maintenance_api,
+            reports_events: true,
+            survives_torn_sectors: true,
+            syncs_directories: true,
+            has_no_known_deviations: true,
+            ..Capabilities::default()
         }
     }
 

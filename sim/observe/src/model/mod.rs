@@ -54,6 +54,8 @@ struct State {
     annotations: Vec<Annotation>,
     /// What was not checked, and for how long (ns).
     unchecked: Vec<(String, u64)>,
+    /// The rules of the checks that stopped at a violation.
+    ended_checks: BTreeSet<&'static str>,
     excuses: Uses,
     seen: BTreeMap<String, u64>,
     /// The operations that have begun.
@@ -173,6 +175,15 @@ impl Model {
             let place = unchecked.partition_point(|(_, other_ns)| *other_ns >= length_ns);
             unchecked.insert(place, (what, length_ns));
         }
+    }
+
+    /// Records that a check examines nothing more, because it has found a violation.
+    pub fn end_check(&self, rule: &'static str) {
+        self.state().ended_checks.insert(rule);
+    }
+
+    pub fn has_check_ended(&self, rule: &str) -> bool {
+        self.state().ended_checks.contains(rule)
     }
 
     pub fn unchecked(&self) -> Vec<String> {

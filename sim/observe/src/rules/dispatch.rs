@@ -55,8 +55,11 @@ impl Checks {
                 slot.instances.resize_with(owner + 1, || None);
             }
             let check = slot.instances[owner].get_or_insert_with(slot.new);
-            if let violation @ Some(_) = check.on(event, at) {
+            if let violation @ Some((rule, _)) = check.on(event, at) {
                 slot.has_ended = check.reports_once();
+                if slot.has_ended {
+                    at.model.end_check(rule);
+                }
                 at.report(violation);
             }
             if at.unlocked.is_some() {

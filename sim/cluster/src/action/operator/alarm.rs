@@ -181,12 +181,7 @@ impl Operator {
         let id = alarm.id;
         let mut shape = self.run.environment.streams.open("put under alarm", id, 0);
         for member in self.run.model().serving() {
-            let request = forbidden(
-                alarm.kind,
-                format!("alarm.{id:x}.{member}"),
-                self.run.capabilities().rejects_nested_writes,
-                &mut shape,
-            );
+            let request = forbidden(alarm.kind, format!("alarm.{id:x}.{member}"), &mut shape);
             if self.client.call(member, request, SECOND / 2).await.error().is_none() {
                 self.lists(at, alarm).await;
             }
@@ -195,7 +190,7 @@ impl Operator {
 }
 
 /// Returns a random write that members must reject while an alarm of type `kind` is active.
-fn forbidden(kind: AlarmType, value: String, nests: bool, shape: &mut Stream) -> Request {
+fn forbidden(kind: AlarmType, value: String, shape: &mut Stream) -> Request {
     let (key, value) = (Blob::from("alarm"), Blob::from(value));
     // NOSPACE still allows deletes.
     let deletes = kind == AlarmType::Corrupt && shape.below(3) == 0;
@@ -203,7 +198,7 @@ fn forbidden(kind: AlarmType, value: String, nests: bool, shape: &mut Stream) ->
     let delete = DeleteRangeRequest { key, ..DeleteRangeRequest::default() };
     let op =
         if deletes { RequestOp::DeleteRange(delete.clone()) } else { RequestOp::Put(put.clone()) };
-    match shape.below(if nests { 3 } else { 2 }) {
+    match shape.below(3) {
         0 if deletes => Request::DeleteRange(delete),
         0 => Request::Put(put),
         1 => Request::Txn(txn(vec![op])),
@@ -221,7 +216,7 @@ mod tests {
     fn deletes_are_forbidden_by_corrupt_but_not_by_nospace() {
         let deletes = |kind| {
             let mut shape = Streams::new(1).open("test", 0, 0);
-            let drawn = (0..100).map(|_| forbidden(kind, "v".to_owned(), true, &mut shape));
+            let drawn = (0..100).map(|_| forbidden(kind, "v".to_owned(), &mut shape));
             drawn.filter(|request| format!("{request:?}").contains("DeleteRange")).count()
         };
         assert_eq!(deletes(AlarmType::Nospace), 0);

@@ -14,6 +14,9 @@ const STABLE_NS: u64 = 9 * SECOND;
 
 /// Checks the refusal of the change that was sent to `at` at `call_ns`, right after a linearizable `MemberList`.
 pub(super) fn check_refusal(run: &RunContext, at: Member, call_ns: u64, error: &str) {
+    if call_ns < STABLE_NS && !run.capabilities().reconfigures_at_once {
+        return;
+    }
     let (model, since_ns) = (run.model(), call_ns.saturating_sub(STABLE_NS));
     let is_stable = |it: Member| {
         run.cluster.up_since(it).is_some_and(|ns| ns <= since_ns)

@@ -1,5 +1,6 @@
 //! Tracks whether each planned fault fired and had an observable effect, and which availability checks it waives.
 
+mod effects;
 mod exemptions;
 mod impairments;
 
@@ -13,16 +14,15 @@ use mettle_plans::target::ResolvedTarget;
 use mettle_reports::timeline::FaultSpan;
 #[cfg(madsim)]
 use mettle_reports::timeline::Leadership;
-use mettle_reports::verdict::FaultCount;
 use mettle_scenarios::directed::DirectedTest;
 #[cfg(madsim)]
 use mettle_scenarios::fault::MemberState;
 use mettle_spec::PlannedAction;
-use mettle_world::disk::{DiskEffect, DiskHandle};
+#[cfg(madsim)]
+use mettle_world::disk::DiskHandle;
 use mettle_world::member::Member;
-use mettle_world::stream::FaultId;
 
-use crate::client::recorder::Recorder;
+pub use effects::Effect;
 pub(crate) use exemptions::{cuts_power, numbers, of_member};
 
 /// The record of a run's faults and exemptions. Clones share the same state.
@@ -43,6 +43,8 @@ struct State {
     impaired: BTreeMap<usize, Vec<(Member, Impairment)>>,
     struck: BTreeMap<u32, Vec<Member>>,
     effects: BTreeMap<u32, Vec<Effect>>,
+    /// The members that each fault with an effect has affected. Known once the run has ended.
+    affected: BTreeMap<u32, BTreeSet<u32>>,
     #[cfg(madsim)]
     counters: BTreeMap<String, u64>,
 }
@@ -59,52 +61,6 @@ enum Until {
 /// A handle to one activation of a fault.
 #[derive(Clone, Copy, Debug)]
 pub struct Span(usize);
-
-/// A condition under which a fault counts as effective. It is evaluated after the run.
-#[derive(Clone, Copy, Debug)]
-pub enum Effect {
-    /// The effect has already been observed.
-    Seen,
-    /// The fault's disk counters satisfy a predicate.
-    OnDisk {
-        /// The predicate.
-        seen: fn(DiskEffect) -> bool,
-    },
-    /// A member read its disk at a start after `since_ns`, successfully or not.
-    Started {
-        /// The member.
-        member: Member,
-        /// The earliest time at which it could start (ns).
-        since_ns: u64,
-    },
-    /// A member responded to a client after `since_ns`.
-    Served {
-        /// The member.
-        member: Member,
-        /// The time of its restart (ns).
-        since_ns: u64,
-    },
-    /// A request sent to a member in this interval was slow or got no response.
-    Slowed {
-        /// The member.
-        member: Member,
-        /// Start of the interval (ns).
-        from_ns: u64,
-        /// End of the interval (ns).
-        to_ns: u64,
-        /// Minimum latency that counts as slow (ns).
-        least_ns: u64,
-    },
-    /// A request sent to a member in this interval got no response.
-    Missed {
-        /// The member.
-        member: Member,
-        /// Start of the interval (ns).
-        from_ns: u64,
-        /// End of the interval (ns).
-        to_ns: u64,
-    },
-}
 
 /// Names the members or the client process that a fault hits.
 pub(crate) fn target_name(planned: &PlannedAction, resolved: &ResolvedTarget) -> String {
@@ -371,41 +327,6 @@ impl FaultLedger {
     pub fn strikes(&self) -> Vec<service::FaultSpan> {
         self.exemptions().iter().map(Into::into).collect()
     }
-
-    /// Returns the counters of each action. `started` returns whether a member has read its disk since a time.
-    pub(crate) fn action_counts(
-        &self,
-        actions: &[PlannedAction],
-        history: &Recorder,
-        disks: &DiskHandle,
-        started: &dyn Fn(Member, u64) -> bool,
-    ) -> Vec<FaultCount> {
-        let state = self.state();
-        let seen = |id: u32, effect: &Effect| match *effect {
-            Effect::Seen => true,
-            Effect::OnDisk { seen } => seen(disks.effect(FaultId(id))),
-            Effect::Started { member, since_ns } => started(member, since_ns),
-            Effect::Served { member, since_ns } => history.served_since(member, since_ns),
-            Effect::Slowed { member, from_ns, to_ns, least_ns } => {
-                history.unanswered_between(member, from_ns, to_ns)
-                    || history.slow_between(member, from_ns..=to_ns, least_ns)
-            }
-            Effect::Missed { member, from_ns, to_ns } => {
-                history.unanswered_between(member, from_ns, to_ns)
-            }
-        };
-        let count = |planned: &PlannedAction| FaultCount {
-            name: planned.action.name().to_owned(),
-            armed: 1,
-            fired: state.spans.iter().filter(|span| span.id == planned.id).count() as u64,
-            skipped: u64::from(state.skipped.contains(&planned.id)),
-            effect: state
-                .effects
-                .get(&planned.id)
-                .map_or(0, |all| u64::from(all.iter().any(|effect| seen(planned.id, effect)))),
-        };
-        actions.iter().map(count).collect()
-    }
 }
 
 #[cfg(test)]
@@ -414,12 +335,12 @@ mod tests {
     use mettle_scenarios::fault::{Fault, Group, ProcessFault, Target};
     use mettle_scenarios::plan::PlannedFault;
     use mettle_world::clock::Now;
-    use mettle_world::disk::DiskConfig;
+    use mettle_world::disk::{DiskConfig, DiskHandle};
     use mettle_world::stream::Streams;
     use mettle_world::trace::{Keep, Trace};
 
     use super::*;
-    use crate::client::recorder::CallResult;
+    use crate::client::recorder::{CallResult, Recorder};
 
     fn planned(id: u32, fault: ProcessFault) -> PlannedFault {
         let target = Target::Group(Group::Any);
@@ -477,5 +398,6 @@ mod tests {
         let answer = Response::Put(PutResponse::default());
         recorder.ended(id, 31, &CallResult::Answered(answer));
         assert_eq!(effects(&recorder), [1, 1], "the member responded after its restart");
+        assert_eq!(ledger.affected_members()[&2], BTreeSet::from([1]));
     }
 }

@@ -50,6 +50,11 @@ fn recorded(run: &RunContext, client: &Client, any: Member) -> Converted {
     client.converted(any).recorded(Connection { writer: run.transcript(), from, to })
 }
 
+/// The proxy's request timeout. It has no flag, so an executable keeps the default of the client library.
+fn request_timeout_ns(run: &RunContext) -> u64 {
+    if run.capabilities().takes_plan_settings { 2 * run.election_ns() } else { 5 * SECOND }
+}
+
 /// Cuts the proxy off from the member that has its keep-alive stream. The stream must end before pings would end it.
 async fn fail_over(run: &RunContext, client: &Client, members: &[Member]) -> Option<()> {
     let (net, election_ns) = (&run.environment.net, run.election_ns());
@@ -66,7 +71,7 @@ async fn fail_over(run: &RunContext, client: &Client, members: &[Member]) -> Opt
     run.transcript().step(format!("cut the link between the proxy and {member}"));
     net.inject(CUT, Host::Member(member), Host::Client(ClientNumber::PROXY), LinkFault::Cut);
     // The probe in progress and the next take at most 1.6 request timeouts.
-    let ended = client.first(&mut responses, 4 * election_ns).await;
+    let ended = client.first(&mut responses, 2 * request_timeout_ns(run)).await;
     net.heal(CUT);
     run.ledger
         .exempt_indirect(from_ns..client.now_ns(), format!("cut between the proxy and {member}"));
@@ -140,7 +145,7 @@ async fn drop_streams(run: &RunContext, client: &Client, member: Member) -> Opti
     let env = run.client_env(ClientNumber::auxiliary(55));
     let mut stream = run.environment.streams.open("dropped streams", 0, 0);
     let endpoint = Route::Only(member)
-        .connect(&env, &run.spec, run.model(), &mut stream)
+        .connect(&env, &run.spec, run.capabilities(), run.model(), &mut stream)
         .endpoint()
         .await
         .ok()?;

@@ -87,6 +87,10 @@ async fn agree(progress: &mut Progress<'_>) -> Step {
     #[cfg(madsim)]
     if run.capabilities().serves_library_streams {
         client_streams::check(run, client, &members).await;
+        // With its default timeouts, the proxy can use up the time that the members have.
+        if !run.capabilities().takes_plan_settings {
+            attempt.restart_deadline();
+        }
     }
     let mut revision = attempt.read(client, &members).await?;
     if run.capabilities().has_maintenance_api {

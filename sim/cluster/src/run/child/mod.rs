@@ -100,7 +100,9 @@ fn run_and_check(
         return Err(HarnessError::NotPlanted);
     }
     if let Some(tape) = spec.tape() {
-        crate::generator::check(tape).map_err(|reason| HarnessError::UnreadableTape { reason })?;
+        crate::generator::check(tape)
+            .and_then(|()| crate::generator::rpc::check_logins(spec))
+            .map_err(|reason| HarnessError::UnreadableTape { reason })?;
     }
     let subject = choose()?;
     let target = &*subject.target;

@@ -9,6 +9,7 @@ use mettle_spec::RunSpec;
 use mettle_world::host::{CLIENT_PORT, ClientNumber, Host, client_url};
 use mettle_world::member::Member;
 
+use super::layout::Layout;
 use super::{Programs, settings, with_tls};
 use crate::target::Boot;
 
@@ -68,6 +69,7 @@ pub(super) fn member(chosen: &Programs, program: &Path, boot: &Boot) -> io::Resu
 
 pub(super) fn restore(
     chosen: &Programs,
+    layout: &Layout,
     tool: &Path,
     member: Member,
     flags: &Flags,
@@ -76,7 +78,8 @@ pub(super) fn restore(
     let (path, mut args) = ("/etc/server/snapshot.db", flags.args(member, 1));
     args.retain(|it| it.starts_with("--name") || it.starts_with("--initial-"));
     base(tool)
-        .args(["snapshot", "restore", path, "--data-dir=/data"])
+        .args(["snapshot", "restore", path])
+        .args(layout.restore_flags())
         .args(args.iter().map(|it| with_tls(it, chosen.has_peer_tls())))
         .file(path, snapshot)
 }

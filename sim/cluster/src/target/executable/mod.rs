@@ -5,8 +5,11 @@
 
 #[cfg(all(madsim, target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 mod command;
+mod database;
+mod entries;
 #[cfg(all(madsim, target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 mod exit;
+mod layout;
 mod manifest;
 pub(crate) mod probes;
 #[cfg(all(madsim, target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
@@ -23,6 +26,8 @@ mod stale_renewals;
 pub(crate) mod support;
 mod wal;
 
+use std::sync::Arc;
+
 use mettle_checker::history::Record;
 use mettle_kinds::{Requirement, UNDOCUMENTED};
 use mettle_observe::model::Model;
@@ -38,6 +43,7 @@ use mettle_world::{environment::Environment, member::Member};
 use super::{Boot, Capabilities, Process, Proxy, Scope, Target, Tools};
 use crate::error::HarnessError;
 use crate::stored_log::NewDecoder;
+use layout::Layout;
 pub(crate) use manifest::Identity;
 pub use manifest::{Manifest, changed_files};
 pub use probes::COUNTERPARTS;
@@ -61,18 +67,23 @@ impl Executable {
         let is_etcd = programs.releases().iter().all(Option::is_some);
         Executable { programs, is_etcd, tools }
     }
+
+    fn reads_database(&self) -> bool {
+        self.programs.releases().iter().all(|release| *release >= Some(database::FIRST_RELEASE))
+    }
 }
 
 impl Programs {
     /// Draws the plan of a run on these programs.
     pub fn plan(&self, scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
-        // The quiet period serves only the availability checks.
         let fitted = self.fit(scenario);
-        let mut plan = planner::without_quiet_period(&fitted, seed, plants, &probes::drawn());
+        // The quiet period serves only the availability checks, which decide nothing for etcd.
+        let draw = if self.are_mettle() { planner::plan } else { planner::without_quiet_period };
+        let mut plan = draw(&fitted, seed, plants, &probes::drawn());
         if scenario.swarm.is_some() {
             for planned in &mut plan.faults {
-                if let Some(documented) = support::documented_form(&planned.fault, planned.target) {
-                    (planned.fault, planned.target) = documented;
+                if let Some(supported) = self.supported_form(&planned.fault, planned.target) {
+                    (planned.fault, planned.target) = supported;
                 }
             }
         }
@@ -105,19 +116,18 @@ impl Target for Executable {
         Box::pin(processes::run(boot, stop))
     }
 
-    /// The program may be etcd, which promises little else.
     fn capabilities(&self) -> Capabilities {
-        let has_peer_tls = self.programs.has_peer_tls();
-        Capabilities {
-            has_maintenance_api: true,
-            has_peer_tls,
-            has_no_known_deviations: self.programs.are_mettle(),
-            ..Capabilities::default()
-        }
+        let own = if self.programs.are_mettle() {
+            let promotes_learners = settings::promotes_learners(&self.programs);
+            Capabilities { promotes_learners, ..Capabilities::METTLED }
+        } else {
+            Capabilities { has_maintenance_api: true, ..Capabilities::default() }
+        };
+        Capabilities { has_peer_tls: self.programs.has_peer_tls(), ..own }
     }
 
     fn scope(&self) -> Scope {
-        Scope::Executable
+        if self.programs.are_mettle() { Scope::All } else { Scope::Executable }
     }
 
     fn plan(&self, scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
@@ -129,12 +139,24 @@ impl Target for Executable {
     }
 
     fn admit(&self, spec: &RunSpec) -> Result<Vec<&'static str>, HarnessError> {
-        support::check(spec)?;
+        support::check(spec, self.capabilities())?;
+        support::check_flags(&self.programs)?;
         let fixes_cpu = processes::check_support().map_err(|cause| HarnessError::InChild {
             reason: cause.to_string(),
             trace: Vec::new(),
         })?;
-        let gaps = [support::internals(self.is_etcd)].into_iter().chain(support::NOT_CHECKED);
+        let is_mettle = self.programs.are_mettle();
+        let gaps = [
+            (!is_mettle, "Mettle's own promises, such as availability, which give only notes"),
+            (!self.is_etcd, "the WALs and databases, of which only etcd's are read"),
+            (
+                self.is_etcd && !self.reads_database(),
+                "the databases of etcd 3.4, whose consistent index can lag",
+            ),
+            (!is_mettle, "recovery beyond etcd's manual; damaged disks, unless `unrestricted`"),
+            (is_mettle, "arbiters and read replicas, which need the built-in server"),
+        ];
+        let gaps = gaps.into_iter().filter(|(applies, _)| *applies).map(|(_, gap)| gap);
         Ok(gaps.chain((!fixes_cpu).then_some(CPU_IS_VISIBLE)).collect())
     }
 
@@ -146,7 +168,7 @@ impl Target for Executable {
         if planned
             .action
             .fault()
-            .and_then(|it| support::documented_form(it, planned.target))
+            .and_then(|it| self.programs.supported_form(it, planned.target))
             .is_some()
         {
             return Err(format!("{UNDOCUMENTED} with these options; see docs/etcd.md"));
@@ -164,7 +186,16 @@ impl Target for Executable {
     }
 
     fn wal_decoder(&self) -> Option<NewDecoder> {
-        self.is_etcd.then_some(|| Box::<wal::Decoder>::default())
+        let layout = Layout::of(&self.programs).ok().filter(|_| self.is_etcd)?;
+        let tools = self.reads_database().then_some(self.tools);
+        Some(Arc::new(move || {
+            let database = tools.map(|tools| database::Reader::new(&layout, tools));
+            Box::new(wal::Decoder::new(layout.wal_directory(), database))
+        }))
+    }
+
+    fn own_setting(&self, flag: &str) -> Option<&str> {
+        self.programs.setting(flag)
     }
 
     fn signs_tokens(&self, _: &RunSpec) -> bool {
@@ -172,7 +203,9 @@ impl Target for Executable {
     }
 
     fn set_aside_directory(&self) -> Option<&'static str> {
-        self.programs.are_mettle().then_some(super::SET_ASIDE)
+        let layout = Layout::of(&self.programs).ok().filter(|_| self.programs.are_mettle())?;
+        // A process has only one run.
+        Some(layout.in_data(super::SET_ASIDE).leak())
     }
 
     fn start_proxy(&self, proxy: Proxy) -> BoxFuture<'static, ()> {

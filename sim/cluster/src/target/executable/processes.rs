@@ -7,6 +7,7 @@ use std::io;
 use std::path::PathBuf;
 use std::pin::{Pin, pin};
 use std::rc::{Rc, Weak};
+use std::sync::OnceLock;
 use std::task::Poll;
 
 use madsim::time::TimeHandle;
@@ -19,14 +20,16 @@ use mettle_platform::hook::Hook as _;
 use mettle_reports::timeline::Topic;
 use mettle_scenarios::fault::executable::{FUNCTION, KERNEL_PROBES};
 use mettle_spec::RunSpec;
-use mettle_world::disk::{Caller, FileClass, IoMode, Profile};
+use mettle_world::disk::{Caller, IoMode, Profile};
 use mettle_world::environment::Environment;
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
 use tokio::sync::watch;
 
 use super::exit::{Output, printable};
-use super::{Identity, command, settings, wal};
+use super::layout::Layout;
+use super::{Identity, command, settings};
+use crate::excuse;
 use crate::stored_log::StoredLogs;
 use crate::target::executable::{Programs, probes};
 use crate::target::{Boot, Cause, Ended};
@@ -36,6 +39,13 @@ const FIRST_START_GAP_NS: u64 = 100_000_000;
 
 thread_local! {
     static STATE: Cell<Option<&'static State>> = const { Cell::new(None) };
+}
+
+/// A process has only one run, and a disk classifies its files with a plain function.
+static LAYOUT: OnceLock<Layout> = OnceLock::new();
+
+fn layout() -> &'static Layout {
+    LAYOUT.get().expect("the disks are mounted")
 }
 
 struct State {
@@ -64,11 +74,10 @@ pub(crate) fn check_support() -> io::Result<bool> {
 
 /// Gives the disks a file system. No clone of the environment may exist yet.
 pub(crate) fn mount(chosen: &Programs, environment: &mut Environment) {
-    let profile = if chosen.strict_posix { Profile::Unordered } else { Profile::Journalled };
-    let classify = |path: &str| match path {
-        "member/snap/db" => FileClass::State,
-        _ => FileClass::of(path.trim_start_matches("member/")),
-    };
+    let is_strict = chosen.strict_posix || chosen.are_mettle();
+    let profile = if is_strict { Profile::Unordered } else { Profile::Journalled };
+    LAYOUT.get_or_init(|| Layout::of(chosen).expect("the run was admitted"));
+    let classify = |path: &str| layout().classify(path);
     environment.disk = environment.disk.clone().with_file_system(profile, classify);
 }
 
@@ -188,7 +197,7 @@ pub(crate) async fn restore(
 ) -> bool {
     let run = async move || -> io::Result<bool> {
         let tool = state().chosen.restore_tool().ok_or(io::ErrorKind::NotFound)?;
-        let command = command::restore(state().chosen, &tool, member, &flags, snapshot)
+        let command = command::restore(state().chosen, layout(), &tool, member, &flags, snapshot)
             .on_line(log_to(Rc::default()));
         drop(environment.boot(member));
         let mut process = state().machines.spawn(Host::Member(member), command, sleep_until)?;
@@ -266,8 +275,10 @@ impl State {
         if let Some(release) = release {
             Identity::with(model, |it| it.versions.insert(release.to_string()));
         }
-        let has_wal =
-            self.environment.disk.view_durable(member, |it| !it.files(wal::DIRECTORY).is_empty());
+        let has_wal = self
+            .environment
+            .disk
+            .view_durable(member, |it| !it.files(layout().wal_directory()).is_empty());
         let mut is_installing = self.chosen.strict_posix && release.is_some() && !has_wal;
         let command = command::member(self.chosen, program, boot)?
             .on_line(move |line| {
@@ -280,7 +291,9 @@ impl State {
                 if matches!(event, Event::SyncFinished) {
                     logs.synced(member);
                 }
-                if matches!(event, Event::ConnectionAccepted) && std::mem::take(&mut is_installing)
+                if matches!(event, Event::ConnectionAccepted)
+                    && std::mem::take(&mut is_installing)
+                    && excuse::unsynced_first_files(model, member, release)
                 {
                     self.sync_machine(member);
                 }

@@ -122,6 +122,20 @@ impl Programs {
         self.server_flag.iter().any(|it| it.trim_start_matches('-').split('=').next() == Some(name))
     }
 
+    /// Returns the value that `--server-flag` or `--server-env` gives one of etcd's settings.
+    pub(crate) fn setting(&self, name: &str) -> Option<&str> {
+        let value_at = |index: usize| {
+            let flag = self.server_flag[index].strip_prefix('-')?.trim_start_matches('-');
+            match flag.strip_prefix(name)? {
+                "" => self.server_flag.get(index + 1).map(String::as_str),
+                rest => rest.strip_prefix('='),
+            }
+        };
+        let variable = super::settings::variable(name);
+        let assigned = self.variables().filter(|(name, _)| *name == variable).last();
+        (0..self.server_flag.len()).rev().find_map(value_at).or(assigned.map(|(_, value)| value))
+    }
+
     pub(crate) fn has_peer_tls(&self) -> bool {
         self.has_flag("peer-auto-tls") || self.has_flag("peer-cert-file")
     }
@@ -173,5 +187,16 @@ mod tests {
             Programs::from_arg_matches(&command.get_matches_from(words.split(' '))).unwrap();
         assert_eq!(chosen.args().join(" ".as_ref()), words);
         assert!(chosen.has_flag("peer-auto-tls") && !chosen.has_flag("peer"));
+    }
+
+    #[test]
+    fn a_setting_comes_from_the_last_flag_or_else_from_a_variable() {
+        let chosen = Programs {
+            server_flag: ["--max-wals=1", "-max-wals", "2", "--wal-dirs=x"].map(Into::into).into(),
+            server_env: vec!["ETCD_WAL_DIR=log".into()],
+            ..Programs::default()
+        };
+        let values = ["max-wals", "wal-dir", "max"].map(|name| chosen.setting(name));
+        assert_eq!(values, [Some("2"), Some("log"), None]);
     }
 }

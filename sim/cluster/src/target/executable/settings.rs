@@ -6,6 +6,7 @@ use mettle_spec::RunSpec;
 
 use super::Programs;
 
+const PROMOTE_LEARNERS: &str = "promote-learners";
 const EXPERIMENTAL: &str = "experimental-";
 
 /// The release that dropped that prefix. The next one no longer knows it.
@@ -35,7 +36,7 @@ fn all(spec: &RunSpec) -> [Setting; 11] {
     ]
 }
 
-fn variable(flag: &str) -> String {
+pub(super) fn variable(flag: &str) -> String {
     format!("ETCD_{}", flag.to_uppercase().replace('-', "_"))
 }
 
@@ -57,7 +58,13 @@ pub(super) fn variables(
 ) -> impl Iterator<Item = (String, String)> {
     let kept = all(spec).into_iter().filter(|(flag, ..)| !is_overridden(chosen, flag));
     let spelling = usize::from(release >= Some(GRADUATED));
-    kept.map(move |(flag, _, value)| (variable(spellings(flag)[spelling]), value))
+    let own = promotes_learners(chosen).then(|| (variable(PROMOTE_LEARNERS), "true".to_owned()));
+    kept.map(move |(flag, _, value)| (variable(spellings(flag)[spelling]), value)).chain(own)
+}
+
+/// Returns whether the leader is told to promote learners, which only `mettled` can.
+pub(super) fn promotes_learners(chosen: &Programs) -> bool {
+    chosen.are_mettle() && !is_overridden(chosen, PROMOTE_LEARNERS)
 }
 
 /// Describes the scenario's settings that the user's own flags and variables replace.

@@ -1,15 +1,16 @@
 //! Decides which parts of a scenario apply to an executable: those that etcd has, and is designed to survive.
 
 use mettle_excuses::Release;
-use mettle_kinds::Requirement;
+use mettle_kinds::{Requirement, UNDOCUMENTED};
 use mettle_scenarios::Scenario;
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::fault::{self, Fault, Group, Kind, Maintenance, Target};
 use mettle_scenarios::number::Number;
 use mettle_spec::RunSpec;
 
-use super::Programs;
+use super::{Layout, Programs};
 use crate::error::HarnessError;
+use crate::target::Capabilities;
 
 /// The first release of etcd that can be downgraded while it runs.
 pub(crate) const ONLINE_DOWNGRADE: Release = Release(3, 6, 0);
@@ -23,21 +24,6 @@ pub(crate) const DIRECTED_TESTS: &[DirectedTest] = &[
     DirectedTest::Defragment,
 ];
 
-/// Returns the largest gap in the checks of an executable.
-pub(crate) fn internals(is_wal_read: bool) -> &'static str {
-    if is_wal_read {
-        "Raft messages and leaks, which need the built-in server; availability gives only notes"
-    } else {
-        "Raft, WAL and leak invariants, which need etcd or the built-in server; availability gives only notes"
-    }
-}
-
-/// What else no run of an executable checks.
-pub(crate) const NOT_CHECKED: [&str; 2] = [
-    "the JSON gateway, gzip, status queries, automatic compaction and Mettle's own limits",
-    "recovery beyond etcd's manual, arbiters and read replicas; damaged disks and torn sectors, unless `unrestricted`",
-];
-
 impl Programs {
     /// Returns why a kind of fault is not injected. An `unrestricted` plan may damage the disks.
     pub(crate) fn refusal(&self, kind: &Kind, unrestricted: bool) -> Option<&'static str> {
@@ -45,6 +31,7 @@ impl Programs {
             _ if kind.word == "downgrade" => (!self.can_downgrade()).then_some(
                 "it needs etcd 3.6 or later, and the minor release before it as --swap-server",
             ),
+            Requirement::BuiltInServer(UNDOCUMENTED) if self.are_mettle() => None,
             Requirement::BuiltInServer(reason) => Some(reason),
             Requirement::SecondExecutable => {
                 self.swap_server.is_none().then_some("it needs --swap-server")
@@ -53,10 +40,12 @@ impl Programs {
                 .restore_tool()
                 .is_none()
                 .then_some("it needs etcdutl or etcdctl beside --server"),
-            requires if kind.damages || requires == Requirement::DamageTolerance => (!unrestricted)
-                .then_some(
+            _ if self.are_mettle() => None,
+            requires if damages_a_disk(kind) || requires == Requirement::DamageTolerance => {
+                (!unrestricted).then_some(
                     "etcd does not promise to survive it; `unrestricted = true` injects it anyway",
-                ),
+                )
+            }
             _ => None,
         }
     }
@@ -90,9 +79,12 @@ impl Programs {
                 .collect();
         }
         let Scenario { cluster, traffic, .. } = &mut scenario;
-        for number in [&mut cluster.arbiter, &mut cluster.replicas, &mut traffic.cache_clients] {
-            *number = Number::One(0);
+        cluster.arbiter = Number::One(0);
+        cluster.replicas = Number::One(0);
+        if self.are_mettle() {
+            return scenario;
         }
+        traffic.cache_clients = Number::One(0);
         // etcd's proxy does not keep the cluster's guarantees, so it runs only if every seed asks for one.
         if traffic.calls.proxy_permille.least() == 0 {
             traffic.calls.proxy_permille = Number::One(0);
@@ -100,11 +92,22 @@ impl Programs {
         traffic.weights = traffic.weights.clone().with_edge_cases(false);
         scenario
     }
+
+    /// Returns a maintenance action in the form that applies to these programs, if that differs.
+    pub(crate) fn supported_form(&self, fault: &Fault, target: Target) -> Option<(Fault, Target)> {
+        let is_offline_backup = matches!(fault, Fault::Maintenance(Maintenance::SaveBackup { .. }));
+        documented_form(fault, target).filter(|_| is_offline_backup || !self.are_mettle())
+    }
+}
+
+/// An operator who replaces a member gives it a new disk, as etcd's manual says.
+fn damages_a_disk(kind: &Kind) -> bool {
+    kind.damages && fault::named(kind.word).is_none_or(|(family, _)| family.name != "operator")
 }
 
 /// Returns a maintenance action in the form that etcd's manual gives it, if that differs. A disaster recovery stops
 /// every old member.
-pub(crate) fn documented_form(fault: &Fault, target: Target) -> Option<(Fault, Target)> {
+fn documented_form(fault: &Fault, target: Target) -> Option<(Fault, Target)> {
     let &Fault::Maintenance(action) = fault else { return None };
     let documented = match action {
         Maintenance::SaveBackup { .. } => (Maintenance::SaveBackup { offline: false }, target),
@@ -118,16 +121,36 @@ pub(crate) fn documented_form(fault: &Fault, target: Target) -> Option<(Fault, T
 }
 
 /// Rejects a plan that cannot run on an executable at all.
-pub(crate) fn check(spec: &RunSpec) -> Result<(), HarnessError> {
+pub(crate) fn check(spec: &RunSpec, server: Capabilities) -> Result<(), HarnessError> {
     let needs = [
         (!spec.plants.is_empty(), "planted bugs"),
         (spec.has_roles(), "arbiters and read replicas"),
-        (spec.traffic.cache_clients > 0, "cache clients"),
-        (spec.edge_cases, "edge cases"),
+        (spec.traffic.cache_clients > 0 && !server.serves_library_streams, "cache clients"),
+        (spec.edge_cases && !server.handles_edge_cases, "edge cases"),
     ];
     let Some((_, what)) = needs.into_iter().find(|(has, _)| *has) else { return Ok(()) };
     Err(HarnessError::Endpoints {
         reason: format!("{what} need the built-in server"),
         remedy: "remove them, or run without --server".to_owned(),
     })
+}
+
+/// Rejects the flags with which the run could not see what it must check.
+pub(super) fn check_flags(programs: &Programs) -> Result<(), HarnessError> {
+    let refuse = |reason: String, remedy: &str| {
+        Err(HarnessError::Endpoints { reason, remedy: remedy.to_owned() })
+    };
+    if let Err(reason) = Layout::of(programs) {
+        return refuse(reason, "name a directory under /data");
+    }
+    if programs.setting("config-file").is_some() {
+        let reason = "with --config-file, a member ignores the flags that place it in the cluster";
+        return refuse(reason.to_owned(), "pass the file's settings with --server-flag");
+    }
+    let is_captured = |output: &str| ["default", "stderr", "stdout"].contains(&output);
+    if programs.setting("log-outputs").is_some_and(|outputs| !outputs.split(',').any(is_captured)) {
+        let reason = "--log-outputs hides the log, which says why a member has exited";
+        return refuse(reason.to_owned(), "add stderr to its list");
+    }
+    Ok(())
 }

@@ -7,9 +7,8 @@ use bytes::Bytes;
 use prost::Message;
 use twox_hash::XxHash3_128;
 
-use crate::stored_log::{Content, Entry, Files, HardState, Place, WalDecoder, WalRecord, Write};
-
-pub(super) const DIRECTORY: &str = "member/wal";
+use super::{database, entries};
+use crate::stored_log::{Content, Database, Entry, Files, HardState, Place, WalDecoder, WalRecord};
 
 /// Anything longer is not a length. etcd's requests are far shorter.
 const RECORD_BYTES_MAX: u64 = 64 << 20;
@@ -30,7 +29,7 @@ const STATE: i64 = 3;
 const CRC: i64 = 4;
 const SNAPSHOT: i64 = 5;
 
-/// An entry (type, term, index, data), a hard state (term, vote, commit), or a membership change (id, type, member).
+/// An entry (type, term, index, data), or a hard state (term, vote, commit).
 #[derive(Message)]
 struct Fields {
     #[prost(uint64, tag = "1")]
@@ -52,14 +51,9 @@ struct Pair {
     second: u64,
 }
 
-#[derive(Message)]
-struct InternalRequest {
-    #[prost(oneof = "Write", tags = "4, 5, 6, 7, 8, 9")]
-    write: Option<Write>,
-}
-
-#[derive(Default)]
 pub(super) struct Decoder {
+    directory: String,
+    database: Option<database::Reader>,
     next: Place,
     crc: u32,
     /// The place and the first bytes of the last record, which include its CRC.
@@ -71,7 +65,7 @@ impl WalDecoder for Decoder {
         let number = |name: &str| {
             u64::from_str_radix(name.strip_suffix(".wal")?.split('-').next()?, 16).ok()
         };
-        let listed = files.list(DIRECTORY);
+        let listed = files.list(&self.directory);
         let segments: Vec<_> =
             listed.iter().filter_map(|(name, id)| Some((number(name)?, *id))).collect();
         if let Some((Place { segment, offset }, head)) = &self.last {
@@ -95,9 +89,18 @@ impl WalDecoder for Decoder {
     fn end(&self) -> Option<Place> {
         self.last.as_ref().map(|(place, _)| *place)
     }
+
+    fn read_database(&mut self, files: &dyn Files) -> Option<Result<Database, String>> {
+        self.database.as_mut()?.read(files)
+    }
 }
 
 impl Decoder {
+    pub(super) fn new(directory: &str, database: Option<database::Reader>) -> Decoder {
+        let directory = directory.to_owned();
+        Decoder { directory, database, next: Place::default(), crc: 0, last: None }
+    }
+
     /// Returns `None` at the end of the segment, and at a record that is not whole.
     fn next_record(&mut self, files: &dyn Files, file: u32) -> Option<Record> {
         let at = self.next.offset;
@@ -132,29 +135,12 @@ fn convert(record: &Record) -> Option<WalRecord> {
         ENTRY => {
             let Fields { first: kind, second: term, third: index, data } = fields()?;
             let hash = XxHash3_128::oneshot_with_seed(kind, &data) as u64;
-            WalRecord::Entry(Entry {
-                index,
-                term,
-                hash,
-                content: content(kind, data).unwrap_or(Content::Other),
-            })
+            let (content, effects) =
+                entries::decode(kind, term, data).unwrap_or((Content::Other, Vec::new()));
+            WalRecord::Entry(Entry { index, term, hash, content, effects })
         }
         _ => return None,
     })
-}
-
-fn content(entry_type: u64, data: Bytes) -> Option<Content> {
-    const NORMAL: u64 = 0;
-    const ADD_VOTER: u64 = 0;
-    const REMOVE: u64 = 1;
-    if entry_type == NORMAL {
-        return InternalRequest::decode(data).ok()?.write.map(Content::Write);
-    }
-    match Fields::decode(data).ok()? {
-        Fields { second: ADD_VOTER, third: id, .. } => Some(Content::Voter(id)),
-        Fields { second: REMOVE, third: id, .. } => Some(Content::Removal(id)),
-        _ => None,
-    }
 }
 
 #[cfg(test)]
@@ -164,6 +150,7 @@ mod tests {
     use mettle_api::etcdserverpb::PutRequest;
 
     use super::*;
+    use crate::stored_log::Write;
 
     #[derive(Default)]
     struct Segment {
@@ -197,7 +184,7 @@ mod tests {
 
     #[test]
     fn records_are_read_once_and_only_when_whole() {
-        let (mut segment, mut decoder) = (Segment::default(), Decoder::default());
+        let (mut segment, mut decoder) = (Segment::default(), Decoder::new("wal", None));
         segment.append(METADATA, &Pair { first: 77, second: 5 });
         assert!(matches!(decoder.read(&segment).unwrap()[..], [WalRecord::Identity(77)]));
 
@@ -206,7 +193,9 @@ mod tests {
             value: "12345678".into(),
             ..Default::default()
         });
-        let data = InternalRequest { write: Some(put.clone()) }.encode_to_vec().into();
+        let mut data = Vec::new();
+        put.encode(&mut data);
+        let data = data.into();
         segment.append(ENTRY, &Fields { first: 0, second: 2, third: 6, data });
         let torn = Segment { bytes: segment.bytes[..segment.bytes.len() - 9].to_vec(), crc: 0 };
         assert!(decoder.read(&torn).unwrap().is_empty());

@@ -262,7 +262,7 @@ impl Actor {
         Attempt {
             what: self.describe(what),
             user: self.user.map(|user| (user, self.password)),
-            is_signed: self.run.target.signs_tokens(&self.run.spec),
+            is_signed: self.run.signs_tokens(),
             needs,
             is_allowed: true,
             since_ns,

@@ -16,7 +16,7 @@ pub(super) fn revision(header: Option<ResponseHeader>) -> i64 {
 }
 
 /// Returns the key of a contender.
-pub(super) fn key_of(name: &str, lease: i64) -> Blob {
+pub(in crate::workload) fn key_of(name: &str, lease: i64) -> Blob {
     format!("{name}/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs()).into()
 }
 
@@ -26,7 +26,7 @@ pub(super) fn describe_join(name: &str, campaign: bool) -> String {
 }
 
 /// Returns the write with which a contender leaves a queue, only from `create_revision` if there is one.
-pub(super) fn leave(key: &Blob, create_revision: Option<i64>) -> Request {
+pub(in crate::workload) fn leave(key: &Blob, create_revision: Option<i64>) -> Request {
     let delete = build::delete(Span::one(key), false);
     match create_revision {
         Some(it) => Request::Txn(if_created(key, it, RequestOp::DeleteRange(delete))),

@@ -14,10 +14,10 @@ mod administrator;
 mod conditions;
 mod contenders;
 mod contest;
-mod locks;
+pub(super) mod locks;
 #[cfg(madsim)]
 mod races;
-mod requests;
+pub(super) mod requests;
 mod tenant;
 mod tokens;
 

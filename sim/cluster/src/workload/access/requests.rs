@@ -31,7 +31,7 @@ fn range(from: u8, to: u8, serializable: bool) -> RangeRequest {
 }
 
 /// Builds a transaction that runs `op` if `key` has this create revision.
-pub(super) fn if_created(key: &Blob, revision: i64, op: RequestOp) -> TxnRequest {
+pub(in crate::workload) fn if_created(key: &Blob, revision: i64, op: RequestOp) -> TxnRequest {
     let compare = vec![build::equals(key.clone(), Operand::CreateRevision(revision))];
     TxnRequest { compare, success: vec![op], failure: vec![] }
 }

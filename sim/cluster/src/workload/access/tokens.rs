@@ -21,7 +21,7 @@ pub(super) async fn keep_valid(run: RunContext, name: &str) {
         }
         let lost = account.login().lost.take();
         if let Some((member, time)) = lost
-            && run.spec.limits.signed_tokens == 0
+            && !run.signs_tokens()
         {
             let ms = (time.end - time.start) / MILLISECOND;
             // A member that learns of a change by snapshot cannot tell whether it revoked an evicted token.
@@ -119,7 +119,7 @@ impl Actor {
     /// Checks that the gateway rejects a certificate with a common name, instead of using or ignoring it.
     pub(super) async fn use_certificate_at_gateway(&self) {
         // A separate port asks for no certificate.
-        if self.run.spec.limits.http_apart == 1 {
+        if self.run.spec.limits.http_apart == 1 || !self.run.capabilities().has_root_certificate {
             return;
         }
         let (root, Some((call_ns, _))) = (self.root(), self.catch_up().await) else { return };

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use mettle_checker::epochs::{Reset, Start};
 use mettle_checker::history::Blob;
+use mettle_excuses::table::STALE_TOKEN;
 use mettle_observe::model::{Impairment, Machine, Model};
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
@@ -192,7 +193,9 @@ impl DataTracker {
         witnessed: Option<Witnessed>,
     ) {
         let accounts = self.run.recorder.accounts();
-        if !self.run.capabilities().rejects_stale_tokens && accounts.may_be_enabled() {
+        if accounts.may_be_enabled()
+            && crate::excuse::deviation(self.run.model(), &STALE_TOKEN, "token of a lost history")
+        {
             accounts.root.renew();
             accounts.app.renew();
         }

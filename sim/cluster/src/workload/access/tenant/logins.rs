@@ -75,7 +75,7 @@ impl Tenant {
 
     /// Notes a change that has advanced the auth revision. That ends the access of every signed token to keys.
     pub(super) fn revoke_tokens(&mut self, edit: Edit, user: u8) {
-        let is_signed = self.actor.run.spec.limits.signed_tokens == 1;
+        let is_signed = self.actor.run.signs_tokens();
         for (holder, token) in &mut self.tokens {
             token.is_revoked |=
                 is_signed || *holder == user && (edit == Edit::DeleteUser || edit.sets_password());
@@ -89,7 +89,7 @@ impl Tenant {
         let age_ns = actor.now_ns() - token.login.start;
         // A signed token's expiry is rounded down to a second, and a lowered threshold evicts simple ones.
         let may_be_gone = age_ns + 3 * SECOND / 2 > limits.token_ttl_s * SECOND
-            || limits.signed_tokens == 0 && limits.thresholds_permille > 0
+            || !actor.run.signs_tokens() && limits.thresholds_permille > 0
             || !actor.is_enforced_since(token.login.start);
         let reason = format!("a valid token was rejected: that of {}", actor.describe("a login"));
         let holds = may_be_gone

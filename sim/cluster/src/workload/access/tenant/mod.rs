@@ -35,7 +35,7 @@ pub(super) struct Tenant {
 
 pub(super) async fn perform(slot: &mut Option<Tenant>, actor: &Actor, action: Action) {
     let (mut actor, began_ns) = (actor.beside(), actor.now_ns());
-    if !actor.is_enforced_since(began_ns) {
+    if !actor.is_enforced_since(began_ns) || !actor.root().client.has_identity() {
         return;
     }
     actor.user = actor.user.map(|it| it % USERS);
