@@ -13,7 +13,9 @@ use crate::tools::{self, succeeds};
 use crate::upgrade;
 
 /// The scenario of each known bug, and a part of the reason of its failure on etcd 3.5.1.
-const BUGS: [(&str, &str); 17] = [
+const BUGS: [(&str, &str); 19] = [
+    ("etcd/absent-learner", "member.promotion_ready"),
+    ("etcd/stored-learner", "database.follows_log"),
     ("etcd/add-while-down", "member.admin_result"),
     ("etcd/cancelled-txn", "unexpected error during txn"),
     ("etcd/defrag-snapshot", "failed to recover v3 backend"),
@@ -33,6 +35,8 @@ const BUGS: [(&str, &str); 17] = [
     ("etcd/stale-read", "linearizability: stale read"),
 ];
 
+const SHIPPED_LIST: &str = include_str!("../../sim/sweep/src/known/etcd.toml");
+
 const SEEDS: &str = "1..11";
 /// The search stops at the first failure.
 const SEARCHED_SEEDS: &str = "1..101";
@@ -45,9 +49,15 @@ pub(crate) fn check(root: &Path) -> bool {
         return false;
     };
     let old = old.join("etcd");
+    let list = target(root).join("known-in-3.5.30.toml");
+    if let Err(cause) = std::fs::write(&list, entries_of_current_etcd()) {
+        eprintln!("ci: executables FAILED: cannot write {}: {cause}", list.display());
+        return false;
+    }
     let bugs = BUGS.map(|(scenario, reason)| {
-        let failed =
-            sweep(root, scenario, &old, SEARCHED_SEEDS).args(["--max-failures", "1"]).output();
+        // No entry of an unfixed bug may hide a fixed one.
+        let mut search = sweep(root, scenario, &old, SEARCHED_SEEDS);
+        let failed = search.args(["--max-failures", "1", "--known"]).arg(&list).output();
         let is_found = failed.is_ok_and(|it| {
             it.status.code() == Some(1) && String::from_utf8_lossy(&it.stdout).contains(reason)
         });
@@ -64,6 +74,25 @@ pub(crate) fn check(root: &Path) -> bool {
     bugs.iter().chain(&documented).all(|it| *it)
         & readme_example(root, &old)
         & RELEASES.iter().fold(true, |passed, commit| passed & production_server(root, commit))
+}
+
+/// Returns the entries of `--known etcd` that apply to 3.5.30, changed to apply to any release.
+fn entries_of_current_etcd() -> String {
+    let release = |text: &str| -> Vec<u32> { text.split('.').flat_map(str::parse).collect() };
+    let current = vec![3, 5, 30];
+    let covers = |range: &toml::Value| {
+        let range = range.as_str().unwrap_or_default();
+        range.split_once("..").map_or(release(range) == current, |(first, end)| {
+            release(first) <= current && (end.is_empty() || current < release(end))
+        })
+    };
+    let mut list: toml::Table = SHIPPED_LIST.parse().expect("a unit test validates the list");
+    let entries = list["failure"].as_array_mut().expect("the list has entries");
+    entries.retain(|entry| entry["releases"].as_array().into_iter().flatten().any(covers));
+    for entry in entries {
+        entry["releases"] = vec!["3.0.0.."].into();
+    }
+    list.to_string()
 }
 
 fn sweep(root: &Path, scenario: &str, server: &Path, seeds: &str) -> Command {
@@ -92,15 +121,10 @@ fn readme_example(root: &Path, etcd: &Path) -> bool {
             let words = example.command.split_whitespace().skip(1);
             let words = words.map(|word| if word == DEBIAN_ETCD { etcd } else { Path::new(word) });
             let output = cargo(root).args(words).output().map(|it| it.stdout).unwrap_or_default();
-            let missing = example.missing_in(&String::from_utf8_lossy(&output));
-            missing
-                .inspect(|line| {
-                    eprintln!(
-                        "ci: executables FAILED: `{}` does not print `{line}`",
-                        example.command
-                    );
-                })
-                .is_none()
+            let difference = example.difference_from(&String::from_utf8_lossy(&output));
+            let report =
+                |what: &String| eprintln!("ci: executables FAILED: `{}` {what}", example.command);
+            difference.inspect(report).is_none()
         })
 }
 
@@ -123,4 +147,17 @@ fn production_server(root: &Path, commit: &str) -> bool {
     cargo::binaries(root)
         && std::fs::write(&key, "a key that only simulated members use").is_ok()
         && upgrades(&released, &current) & upgrades(&current, &released)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_list_of_the_current_release_has_no_fixed_bug() {
+        let list = entries_of_current_etcd();
+        let has = |name: &str| list.contains(&format!("name = \"{name}\""));
+        assert!(has("wal-hole") && has("compacted-read") && has("unbounded-watch"));
+        assert!(!has("lost-write") && !has("add-while-down") && !list.contains("3.4.0"));
+    }
 }

@@ -70,10 +70,10 @@ fn run_page(page: &str, scratch: &Path, binaries: &Path) -> io::Result<usize> {
         let read = |suffix| fs::read_to_string(scratch.join(format!("{number}.{suffix}")));
         let output = read("out").unwrap_or_default();
         let code = read("code").ok().and_then(|code| code.trim().parse::<i32>().ok());
-        let problem = match (code, example.missing_in(&output)) {
+        let problem = match (code, example.difference_from(&output)) {
             (None, _) => format!("did not finish within {TIMEOUT} s"),
             (Some(code), _) if code != example.exit_code() => format!("exited with {code}"),
-            (_, Some(line)) => format!("did not print `{line}`"),
+            (_, Some(difference)) => difference,
             _ => continue,
         };
         return Err(io::Error::other(format!("`{}` {problem}:\n{output}", example.command)));

@@ -1,4 +1,4 @@
-//! `cargo ci picture`: regenerates the README's picture from a real report.
+//! `cargo ci picture`: regenerates the README's picture from the report of a shrunk run of etcd.
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -8,17 +8,22 @@ use crate::cargo::{cargo, target};
 use crate::tools;
 
 const PICTURE: &str = "docs/report.png";
-/// A run that fails, as in the README.
-const RUN: &str = "--quiet sim run planted/ack-before-durable --seed 1 --plant R2";
-const PAGE: &str = "target/reports/planted-ack-before-durable-1-R2/index.html";
+/// The README's example, which needs Debian 12's etcd.
+const COMMANDS: [&str; 2] = [
+    "--quiet sim run etcd/watchers --server /usr/bin/etcd --seed 2",
+    "--quiet sim shrink target/reports/etcd-watchers-2-etcd --check watch.resumable",
+];
+const PAGE: &str = "target/shrunk/etcd-watchers-2-etcd/index.html";
 
 pub(crate) fn run(root: &Path) -> Result<(), String> {
     let work = target(root).join("picture");
     let _ = std::fs::remove_dir_all(&work);
     std::fs::create_dir_all(&work).map_err(|cause| cause.to_string())?;
-    let status = cargo(root).args(RUN.split(' ')).stdout(Stdio::null()).status();
-    if status.as_ref().ok().and_then(std::process::ExitStatus::code) != Some(1) {
-        return Err(format!("`cargo {RUN}` did not find its bug: {status:?}"));
+    for command in COMMANDS {
+        let status = cargo(root).args(command.split(' ')).stdout(Stdio::null()).status();
+        if status.as_ref().ok().and_then(std::process::ExitStatus::code) != Some(1) {
+            return Err(format!("`cargo {command}` did not find its bug: {status:?}"));
+        }
     }
     let mut browser = Command::new("chromium");
     browser.args(["--headless", "--disable-gpu", "--no-first-run", "--hide-scrollbars"]);
@@ -29,6 +34,6 @@ pub(crate) fn run(root: &Path) -> Result<(), String> {
     browser.args(is_root.then_some("--no-sandbox"));
     browser.arg(format!("--user-data-dir={}", work.join("profile").display()));
     browser.arg(format!("--screenshot={}", root.join(PICTURE).display()));
-    browser.arg(format!("file://{}#finding=linearizability", root.join(PAGE).display()));
+    browser.arg(format!("file://{}#finding=watch.resumable", root.join(PAGE).display()));
     tools::run(browser.stderr(Stdio::null()))
 }

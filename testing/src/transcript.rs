@@ -1,5 +1,7 @@
 //! Extracts the console examples of a Markdown page, and compares real output with the output that they quote.
 
+const OMISSION: &str = "…";
+
 /// A command of a `console` block.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Example<'p> {
@@ -16,16 +18,49 @@ impl Example<'_> {
         stated.and_then(|(_, code)| code.trim().parse().ok()).unwrap_or(0)
     }
 
-    /// Returns the first quoted line that `output` lacks. `…` matches any text. Numbers are ignored, because times and
-    /// counts change with the server.
-    pub fn missing_in(&self, output: &str) -> Option<&str> {
-        let output = normalize(output);
-        let is_shown = |line: &str| {
-            let mut parts = line.split('…').map(normalize);
-            parts.try_fold(output.as_str(), |rest, part| Some(rest.split_once(&part)?.1)).is_some()
-        };
-        self.quoted.iter().copied().find(|line| !is_shown(line))
+    /// Describes where the quoted lines differ from `output`, if any are quoted. They must be the whole output: a line
+    /// of only `…` stands for any lines, and `…` within a line for a part of that line.
+    ///
+    /// Blank lines are ignored, and so are numbers, because times and counts change with the server.
+    pub fn difference_from(&self, output: &str) -> Option<String> {
+        let is_text = |line: &&str| !line.trim().is_empty();
+        let quoted: Vec<&str> = self.quoted.iter().copied().filter(is_text).collect();
+        let printed: Vec<&str> = output.lines().filter(is_text).collect();
+        if quoted.is_empty() {
+            return None;
+        }
+        // The numbers of printed lines that the quoted lines so far can stand for.
+        let mut covered = vec![0];
+        for line in quoted {
+            let first = covered[0];
+            if line.trim() == OMISSION {
+                covered = (first..=printed.len()).collect();
+                continue;
+            }
+            let shows = |index: &usize| printed.get(*index).is_some_and(|text| fits(line, text));
+            covered = covered.into_iter().filter(shows).map(|index| index + 1).collect();
+            if covered.is_empty() {
+                let is_later = (first..printed.len()).any(|index| shows(&index));
+                return Some(if is_later {
+                    format!("prints lines before `{line}` that are left out without a line of `…`")
+                } else {
+                    format!("does not print `{line}`")
+                });
+            }
+        }
+        let rest = printed.get(*covered.last()?)?;
+        Some(format!("also prints `{rest}`, which is left out without a line of `…`"))
     }
+}
+
+fn fits(quoted: &str, printed: &str) -> bool {
+    let printed = normalize(printed);
+    let parts: Vec<String> = quoted.split(OMISSION).map(normalize).collect();
+    let [first, middle @ .., last] = &parts[..] else { return parts[0] == printed };
+    let rest = printed
+        .strip_prefix(first)
+        .and_then(|rest| middle.iter().try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)));
+    rest.is_some_and(|rest| rest.ends_with(last))
 }
 
 /// Returns each fenced block of `page` as its info string and its lines.
@@ -71,7 +106,7 @@ pub fn files(page: &str) -> Vec<(&str, String)> {
     titled.collect()
 }
 
-/// Drops line breaks and numbers, and the units and plurals that depend on them.
+/// Drops numbers, and the units and plurals that depend on them.
 fn normalize(text: &str) -> String {
     let word = |word: &str| {
         let has_digit = word.contains(|letter: char| letter.is_ascii_digit());
@@ -100,7 +135,25 @@ mod tests {
     #[test]
     fn quoted_output_ignores_numbers_but_not_words() {
         let example = &examples(PAGE)[0];
-        assert_eq!(example.missing_in("took 1.5 s, all legal,\nin 1 run"), None);
-        assert_eq!(example.missing_in("took 3 ms in 2 steps"), Some("took 3 ms … in 2 runs"));
+        assert_eq!(example.difference_from("took 1.5 s, all legal, in 1 run\n"), None);
+        let difference = example.difference_from("took 3 ms in 2 steps").unwrap();
+        assert_eq!(difference, "does not print `took 3 ms … in 2 runs`");
+    }
+
+    #[test]
+    fn a_line_may_be_left_out_only_with_a_mark() {
+        let difference = |quoted: &str| {
+            let example = Example { command: String::new(), quoted: quoted.lines().collect() };
+            example.difference_from("PASS\n  exempt 68 %\n\n  report here\n")
+        };
+        for whole in ["", "PASS\nexempt …\nreport here", "PASS\n…\nreport here", "…\nexempt 1 %\n…"]
+        {
+            assert_eq!(difference(whole), None, "{whole}");
+        }
+        for cut in ["PASS\nreport here", "PASS …\nreport here", "exempt 68 %\n…", "PASS\nexempt …"]
+        {
+            assert!(difference(cut).unwrap().contains("left out"), "{cut}");
+        }
+        assert!(difference("PASS\nexempt\n…").is_some());
     }
 }

@@ -15,6 +15,7 @@ mod many_lost_puts;
 mod minimal_evidence;
 mod omitted_keys;
 mod one_wrong_watcher;
+mod overdue_lease;
 mod prev_kv_evidence;
 mod reference;
 mod renewal_headers;

@@ -43,6 +43,11 @@ pub(super) static SESSION: Session = Session {
                 File("crash/index.html", "\"topic\":\"stack\""),
             ],
         },
+        Line {
+            words: "run traffic/any-rpc --server etcd --seed 1",
+            code: 0,
+            expected: &[Stdout("rpc")],
+        },
         Line { words: "run etcd/frozen-goroutine --server etcd --seed 1", code: 0, expected: &[] },
         Line {
             words: "run etcd/applied-twice --server etcd --server-env GOGC",

@@ -17,7 +17,8 @@ const EXAMPLE: &str = "## Test `mettled`";
 /// report directories, so its commands run afterwards in the same test.
 pub(super) fn first_failure() -> Result<(), Failed> {
     let readme = std::fs::read_to_string(root().join("README.md"))?;
-    let example = readme.split_once(EXAMPLE).ok_or("README has no example")?.1;
+    let (introduction, example) = readme.split_once(EXAMPLE).ok_or("README has no example")?;
+    check_all(&typed(introduction), |words| stdout_of(words, 0))?;
     let example = typed(example.split("\n## ").next().unwrap_or_default());
     let folder = |place: &str| {
         let mut words = example.iter().flat_map(|typed| typed.command.split_whitespace());
@@ -66,10 +67,8 @@ fn check_all(
     for example in examples {
         let command = &example.command;
         let output = run(command)?;
-        if let Some(line) = example.missing_in(&output) {
-            return Err(
-                format!("{command}\nthe guide quotes: {line}\nactual output:\n{output}").into()
-            );
+        if let Some(difference) = example.difference_from(&output) {
+            return Err(format!("`{command}` {difference}\nactual output:\n{output}").into());
         }
     }
     Ok(())
@@ -86,10 +85,13 @@ fn typed(text: &str) -> Vec<Example<'_>> {
 
 /// Runs a command and returns its stdout, which must not be empty. It must exit with 1, or 0 if it stops early.
 fn says(words: &str) -> Result<String, Failed> {
+    let stops_early = words.contains("--before-violation") || words.contains("--at ");
+    stdout_of(words, if stops_early { 0 } else { BROKEN })
+}
+
+fn stdout_of(words: &str, expected: i32) -> Result<String, Failed> {
     let mut command = Command::new(simulator()?);
     let output = output(command.args(words.split_whitespace()))?;
-    let stops_early = words.contains("--before-violation") || words.contains("--at ");
-    let expected = if stops_early { 0 } else { BROKEN };
     if output.status.code() != Some(expected) || output.stdout.is_empty() {
         return Err(describe(&command, &output).into());
     }

@@ -9,6 +9,7 @@
 )]
 
 mod after_history;
+mod any_rpc;
 mod builds;
 mod commands;
 mod executables;
@@ -73,6 +74,7 @@ fn fast() -> Vec<Test> {
             known::merged_shards_keep_their_shrunk_groups,
         ),
         Test::new("known::a scenario chooses its RPC", known::the_rpc_is_recorded),
+        Test::new("rpc::another result is no pass", any_rpc::another_result_is_no_pass),
         Test::new("regions::a write takes one round trip", regions::writes_take_one_round_trip),
         Test::new("tape::a step can be removed", || {
             recorded_workload::without_one_step("smoke/basic-3", 1)

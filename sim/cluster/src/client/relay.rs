@@ -67,7 +67,7 @@ async fn forward(
     call: http::Request<Body>,
 ) -> Result<http::Response<Body>, Status> {
     let (mut channel, recorder) = (client.channel(member), &client.recorder);
-    if call.uri().path().ends_with("/Watch") {
+    if ["/Watch", "/Authenticate"].iter().any(|method| call.uri().path().ends_with(method)) {
         return channel.call(call).await;
     }
     let (head, body) = call.into_parts();

@@ -262,9 +262,11 @@ mod tests {
         }
     }
 
-    /// Each database has a member, an index, and its facts.
-    fn failures(log: &Entries, databases: &[(u8, u64, &[(Fact, &str)])]) -> Vec<String> {
-        let observation = |(member, index, facts): &(u8, u64, &[(Fact, &str)])| {
+    /// A database's member, index and facts.
+    type Stored<'a> = (u8, u64, &'a [(Fact, &'a str)]);
+
+    fn failures(log: &Entries, databases: &[Stored<'_>]) -> Vec<String> {
+        let observation = |(member, index, facts): &Stored<'_>| {
             let facts = facts.iter().map(|(fact, value)| (fact.clone(), (*value).to_owned()));
             let database = Database { index: *index, term: 2, facts: facts.collect() };
             Observation { member: Member::new(*member), at_ns: 0, database }

@@ -13,6 +13,7 @@ fn put(key: &'static str) -> Write {
 
 fn entry(index: u64, term: u64, key: &'static str) -> WalRecord {
     WalRecord::Entry(Entry {
+        effects: Vec::new(),
         index,
         term,
         hash: put(key).hash(),
@@ -29,7 +30,13 @@ fn logs(own: [&[WalRecord]; 3]) -> ClusterLogs {
     let mut logs = ClusterLogs::default();
     for (member, own) in Member::all(3).zip(own) {
         let founder = |id| {
-            WalRecord::Entry(Entry { index: id, term: 1, hash: id, content: Content::Voter(id) })
+            WalRecord::Entry(Entry {
+                index: id,
+                term: 1,
+                hash: id,
+                content: Content::Voter(id),
+                effects: Vec::new(),
+            })
         };
         let first = [
             WalRecord::Identity(member.into()),

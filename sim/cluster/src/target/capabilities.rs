@@ -113,6 +113,6 @@ mod tests {
     fn only_a_missing_feature_is_a_gap() {
         assert_eq!(Capabilities::BUILT_IN.gaps().count(), 0);
         let without_gateway = Capabilities { has_gateway: false, ..Capabilities::BUILT_IN };
-        assert_eq!(Vec::from_iter(without_gateway.gaps()), ["the JSON gateway and gzip"]);
+        assert_eq!(without_gateway.gaps().collect::<Vec<_>>(), ["the JSON gateway and gzip"]);
     }
 }

@@ -46,6 +46,13 @@ fn reset() -> FaultSpan {
     FaultSpan { id: 7, name: "reset".into(), target: "m1".into(), start_ns: 20, end_ns: Some(30) }
 }
 
+/// Returns a run without a history, in which no fault had an effect.
+fn run_of<'a>(plan: &'a Plan, faults: &'a [FaultSpan]) -> Run<'a> {
+    static NO_EFFECTS: BTreeMap<u32, BTreeSet<u32>> = BTreeMap::new();
+    let requests = Requests::default();
+    Run { server: &Server::Other, plan, faults, effects: &NO_EFFECTS, blamed: &|_| None, requests }
+}
+
 /// Matches in a run with a streamed and sorted range 0, a range 1 that is refused at 50, and a silent reset from 20 to 30.
 fn matches(signature: &str, server: &Server, finding: &Finding) -> bool {
     let sorted = RangeRequest { sort_target: SortTarget::Mod, ..RangeRequest::default() };
@@ -62,8 +69,7 @@ fn matches(signature: &str, server: &Server, finding: &Finding) -> bool {
     forms.add_record("RangeStream", 0);
     let plan = plan_with_reset();
     let faults = [reset()];
-    let run =
-        Run { server, plan: &plan, faults: &faults, requests: Requests::new(&records, &forms) };
+    let run = Run { server, requests: Requests::new(&records, &forms), ..run_of(&plan, &faults) };
     list(signature).unwrap().find(run, finding, &[]).is_some()
 }
 
@@ -94,12 +100,68 @@ fn each_condition_has_a_case_just_outside() {
 }
 
 #[test]
+fn a_fault_must_have_had_its_effect_on_the_member_in_time() {
+    let condition =
+        "faults = [{ kind = 'reset', effect = true, same_member = true, within = '1us' }]";
+    let known = list(&format!("{LOST}{condition}")).unwrap();
+    let plan = plan_with_reset();
+    let faults = [reset()];
+    let is_match = |affected: Option<u32>, blamed: u32, at_ns| {
+        let effects = affected.map(|member| (7, BTreeSet::from([member]))).into_iter().collect();
+        let blamed = |_: &Finding| Some(BTreeSet::from([blamed]));
+        let run = Run { effects: &effects, blamed: &blamed, ..run_of(&plan, &faults) };
+        known.find(run, &lost(at_ns, 0), &[]).is_some()
+    };
+    assert!(is_match(Some(1), 1, 1030));
+    assert!(!is_match(None, 1, 1030), "no effect");
+    assert!(!is_match(Some(1), 2, 1030), "another member");
+    assert!(!is_match(Some(1), 1, 1031), "too late");
+}
+
+fn limited(limit: &str) -> Known {
+    let head = HEAD.replace("[[failure.signature]]", &format!("{limit}\n[[failure.signature]]"));
+    Known::parse(&format!("{head}{LOST}"), |_| true).unwrap()
+}
+
+#[test]
+fn a_match_beyond_the_limit_of_a_run_is_a_violation() {
+    let known = limited("max_per_run = 2");
+    let plan = plan_with_reset();
+    let mut findings = vec![lost(1, 0), lost(2, 1), lost(3, 2)];
+    let matches = known.take(run_of(&plan, &[]), &mut findings, &[]);
+    known.explain_limits(run_of(&plan, &[]), &mut findings, &matches);
+    assert_eq!((matches.len(), findings.len()), (2, 1));
+    assert!(findings[0].reason.ends_with("exceeds its `max_per_run = 2`."));
+}
+
+#[test]
+fn a_sweep_with_too_many_matching_runs_is_broken() {
+    let known = limited("max_percent_of_runs = 10");
+    let plan = plan_with_reset();
+    let sweep = |matching_runs| {
+        let mut exposure = Exposure::default();
+        for run in 0..20 {
+            let mut verdict =
+                verdict_of(&Vec::from_iter((run < matching_runs).then(|| lost(1, 0))));
+            let matches = known.take(run_of(&plan, &[]), &mut verdict.findings, &[]);
+            known.settle(&Server::Other, &matches, &["linearizability"], &mut verdict);
+            exposure.add(&verdict);
+        }
+        exposure
+    };
+    assert_eq!(
+        sweep(3).lines(),
+        ["not checked in 3 runs: what follows a known failure: linearizability ×3"]
+    );
+    assert!(sweep(4).excess().unwrap().ends_with("bug in 4 of 20 runs (at most 3)"));
+}
+
+#[test]
 fn a_consequence_needs_an_earlier_match_and_a_fault_after_it() {
     let follows = "[[failure.signature]]\ncheck = 'watch.*'\nfollows = true\nactions = ['reset']";
     let (known, plan) = (list(&format!("{LOST}{follows}")).unwrap(), plan_with_reset());
     let faults = [reset()];
-    let run =
-        Run { server: &Server::Other, plan: &plan, faults: &faults, requests: Requests::default() };
+    let run = run_of(&plan, &faults);
     let is_taken = |cause_ns: Option<u64>, at_ns| {
         let mut findings = vec![finding("watch.event", "wrong event", at_ns, 0)];
         findings.extend(cause_ns.map(|it| lost(it, 0)));
@@ -158,8 +220,7 @@ fn a_wide_or_wrong_entry_is_refused_with_its_cause() {
 fn a_new_violation_beside_a_known_one_decides_the_verdict() {
     let known = list(LOST).unwrap();
     let plan = plan_with_reset();
-    let run =
-        Run { server: &Server::Other, plan: &plan, faults: &[], requests: Requests::default() };
+    let run = run_of(&plan, &[]);
     let settled = |findings: &[Finding]| {
         let mut verdict = verdict_of(findings);
         let matches = known.take(run, &mut verdict.findings, &[]);
@@ -209,7 +270,7 @@ fn a_draft_omits_a_fault_that_follows_the_violation() {
         let mut verdict = verdict_of(&[lost(at_ns, 0)]);
         let fired = json!([{"name": "reset", "armed": 1, "fired": 1, "effect": 1}]);
         verdict.faults = serde_json::from_value(fired).unwrap();
-        draft(&report, &verdict, &verdict.findings[0], false).contains(r#"["reset"]"#)
+        draft(&report, &verdict, &verdict.findings[0], false).contains(r#"kind = "reset""#)
     };
     assert_eq!([19, 20].map(names_reset), [false, true]);
     std::fs::remove_dir_all(report).unwrap();
@@ -241,4 +302,30 @@ fn the_shipped_list_is_valid() {
     let text = read(std::path::Path::new("etcd")).unwrap();
     let known = Known::parse(&text, |it| mettle_reports::checks::meaning(it).is_some()).unwrap();
     assert_eq!(known.open_scenarios().count(), 0, "it must not apply to mettled");
+}
+
+#[test]
+fn only_a_fix_ends_a_shipped_range() {
+    let known = Known::parse(include_str!("etcd.toml"), |_| true).unwrap();
+    let affects = |name: &str, release| {
+        let entry = known.entries.iter().find(|entry| entry.name == name).unwrap();
+        entry.affects(&Server::Etcd(vec![release]))
+    };
+    assert!(affects("wal-hole", Release(3, 5, 99)) && affects("wal-hole", Release(4, 0, 0)));
+    assert!(affects("lost-write", Release(3, 5, 4)) && !affects("lost-write", Release(3, 5, 5)));
+}
+
+#[test]
+fn the_list_of_release_906a7ad3_still_matches() {
+    let is_check = |name: &str| mettle_reports::checks::meaning(name).is_some();
+    let known = Known::parse(include_str!("fixtures/906a7ad3.list"), is_check).unwrap();
+    let plan = plan_with_reset();
+    let faults = [FaultSpan { name: "write_error".into(), ..reset() }];
+    let server = Server::Etcd(vec![Release(3, 5, 30)]);
+    let crash = "crash: m1 exited, and no injected fault explains the exit: walpb: crc mismatch";
+    let name = |faults| {
+        let run = Run { server: &server, ..run_of(&plan, faults) };
+        known.find(run, &finding("members_stay_up", crash, 99, 0), &[]).map(|found| found.name)
+    };
+    assert_eq!((name(&faults).as_deref(), name(&[])), (Some("wal-crc"), None));
 }
