@@ -1,7 +1,9 @@
 //! Applies a test's list of known failures to its runs.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
+use mettle_reports::timeline::FaultSpan;
 use mettle_reports::verdict::{Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_sweep::Requests;
@@ -11,7 +13,6 @@ use crate::check::LINEARIZABILITY;
 use crate::rules::{
     CONVERGE, GRACEFUL_STOP, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS, Rules, SETUP,
 };
-use crate::run::State;
 
 fn parse(text: &str) -> Result<Known, String> {
     Known::parse(text, |check| {
@@ -32,10 +33,19 @@ fn list(rules: &Rules) -> Option<Known> {
     parse(rules.known.as_ref()?).ok()
 }
 
+/// What has happened in a run so far.
+#[derive(Clone, Copy)]
+pub(crate) struct Events<'a> {
+    pub(crate) faults: &'a [FaultSpan],
+    /// The ids of the faults that had an effect.
+    pub(crate) effective: &'a BTreeSet<u32>,
+    pub(crate) matches: &'a [Match],
+}
+
 /// Calls `work` with what a signature can ask about a run.
-fn with_facts<T>(plan: &Plan, state: &State, work: impl FnOnce(Run<'_>) -> T) -> T {
-    let faults = &state.timeline.faults;
-    let effective = faults.iter().filter(|span| state.effective.contains(&span.id));
+fn with_facts<T>(plan: &Plan, events: Events<'_>, work: impl FnOnce(Run<'_>) -> T) -> T {
+    let faults = events.faults;
+    let effective = faults.iter().filter(|span| events.effective.contains(&span.id));
     let effects = effective.map(|span| (span.id, known::named_members(&span.target))).collect();
     let requests = Requests::default();
     work(Run {
@@ -49,18 +59,23 @@ fn with_facts<T>(plan: &Plan, state: &State, work: impl FnOnce(Run<'_>) -> T) ->
 }
 
 /// Returns the entry that makes a finding a known failure.
-pub(crate) fn find(rules: &Rules, plan: &Plan, state: &State, finding: &Finding) -> Option<Match> {
+pub(crate) fn find(
+    rules: &Rules,
+    plan: &Plan,
+    events: Events<'_>,
+    finding: &Finding,
+) -> Option<Match> {
     let list = list(rules)?;
-    with_facts(plan, state, |run| list.find(run, finding, &state.known))
+    with_facts(plan, events, |run| list.find(run, finding, events.matches))
 }
 
 /// Adds the known failures to the verdict, including any that ended the run.
-pub(crate) fn settle(rules: &Rules, plan: &Plan, state: &State, verdict: &mut Verdict) {
+pub(crate) fn settle(rules: &Rules, plan: &Plan, events: Events<'_>, verdict: &mut Verdict) {
     let Some(list) = list(rules) else { return };
-    let earlier = &state.known[..];
-    let last = with_facts(plan, state, |run| list.take(run, &mut verdict.findings, earlier));
+    let earlier = events.matches;
+    let last = with_facts(plan, events, |run| list.take(run, &mut verdict.findings, earlier));
     let all = [earlier, &last].concat();
-    with_facts(plan, state, |run| list.explain_limits(run, &mut verdict.findings, &all));
+    with_facts(plan, events, |run| list.explain_limits(run, &mut verdict.findings, &all));
     // The search of a partition ends at its first violation.
     let of_history = earlier.iter().filter(|it| it.finding.checker == LINEARIZABILITY);
     let stopped: Vec<&str> =

@@ -65,12 +65,12 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     let rows: Vec<Row> = rows.collect();
     let mut of_history = system.workload.check(history, &crashes).into_iter();
     let first = of_history.find(|finding| {
-        let listed = known::find(&system.rules, &job.plan, &ended.state, finding);
+        let listed = known::find(&system.rules, &job.plan, ended.state.events(), finding);
         listed.map(|found| ended.state.known.push(found)).is_none()
     });
     ended.state.findings.extend(first);
     let mut verdict = verdict(&job.plan, system, &ended, &rows, &trace);
-    known::settle(&system.rules, &job.plan, &ended.state, &mut verdict);
+    known::settle(&system.rules, &job.plan, ended.state.events(), &mut verdict);
     verdict.notes.extend(output.note);
     let lines = trace.take_lines();
     let events = output.around_ns.map(|at_ns| around(&lines, at_ns)).unwrap_or_default();

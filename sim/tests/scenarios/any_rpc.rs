@@ -6,10 +6,11 @@ use super::simulated::root;
 use super::workspace::Workspace;
 
 /// Changes to a scenario that passes, each with the exit code and a part of the output.
-const CHANGES: [(&str, &str, i32, &str); 3] = [
+const CHANGES: [(&str, &str, i32, &str); 4] = [
     ("[{ value = \"1\" }]", "[{ value = \"2\" }]", 1, "kvs.0.value is"),
     ("{ error = \"permission denied\" }", "\"ok\"", 1, "it must succeed"),
-    ("$lock.key", "$absent.key", 3, "$absent.key has no value"),
+    ("$lease.ID", "$lease.absent", 3, "$lease.absent has no value"),
+    ("$lock.key", "$absent.key", 4, "which $absent.key needs"),
 ];
 
 pub(super) fn another_result_is_no_pass() -> Result<(), Failed> {
@@ -17,7 +18,8 @@ pub(super) fn another_result_is_no_pass() -> Result<(), Failed> {
     let scenario = std::fs::read_to_string(root().join("scenarios/traffic/any-rpc.toml"))?;
     for (old, new, code, part) in CHANGES {
         workspace.write("changed.toml", &scenario.replace(old, new))?;
-        let output = workspace.run("run changed.toml --seed 1 --json", code)?.out;
+        let output = workspace.run("run changed.toml --seed 1 --json", code)?;
+        let output = output.out + &output.err;
         if !output.contains(part) {
             return Err(format!("expected `{part}` in:\n{output}").into());
         }

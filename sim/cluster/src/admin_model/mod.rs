@@ -22,6 +22,8 @@ use mettle_world::member::Member;
 use tonic::Status;
 
 use crate::excuse::Versions;
+#[cfg(madsim)]
+use crate::stored_log::AcknowledgedChanges;
 use crate::target::Capabilities;
 
 /// Errors after which a change has certainly not been made.
@@ -221,14 +223,6 @@ impl Pending {
                 _ => Ending::Unknown,
             };
     }
-}
-
-/// The ids of the members whose changes have succeeded.
-#[cfg(madsim)]
-pub(crate) struct AcknowledgedChanges {
-    pub(crate) added: Vec<u64>,
-    /// The members that were only ever updated with success.
-    pub(crate) updated: Vec<u64>,
 }
 
 #[cfg(madsim)]

@@ -18,6 +18,7 @@ mod connection;
 #[cfg(madsim)]
 pub(crate) mod contents;
 mod credentials;
+mod environment;
 mod from_wire;
 #[cfg(madsim)]
 mod invalid_arguments;
@@ -48,7 +49,6 @@ mod watch;
 mod watch_progress;
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -56,10 +56,10 @@ use mettle_api::etcdserverpb::kv_client::KvClient;
 use mettle_checker::history::{Outcome, Request, Response, RpcError};
 use mettle_observe::model::Model;
 use mettle_platform::transport::{Channel, Dial, never_sent};
-use mettle_platform::{BoxFuture, Clock, Net, timeout};
+use mettle_platform::{BoxFuture, timeout};
 use mettle_world::host::{CLIENT_PORT, ClientNumber, HTTP_PORT, Host};
 use mettle_world::member::Member;
-use mettle_world::trace::{Kind, Topic, Trace};
+use mettle_world::trace::{Kind, Topic};
 use tonic::{Status, Streaming, metadata::MetadataValue};
 
 #[cfg(madsim)]
@@ -85,6 +85,7 @@ use crate::transcript::Connection;
 pub use called::Called;
 pub use connection::notices_silence_ns;
 pub(crate) use credentials::Credentials;
+pub use environment::ClientEnv;
 pub(crate) use from_wire::key_value;
 pub(crate) use json_dialect::Dialect;
 use recorder::Recorder;
@@ -96,31 +97,6 @@ pub use watch_progress::{WatchOver, WatcherProgress};
 
 /// A deadline that is not sent, for a caller that limits several calls together with [`Client::within`].
 pub(crate) const NO_DEADLINE: u64 = u64::MAX;
-
-/// The environment that a client runs in.
-#[derive(Clone)]
-pub struct ClientEnv {
-    /// The client's sockets.
-    pub net: Arc<dyn Net>,
-    /// The client's own clock, used for deadlines and sleeps.
-    pub clock: Arc<dyn Clock>,
-    /// Returns the reference time for history timestamps (ns), which clock faults do not affect.
-    pub now_ns: Arc<dyn Fn() -> u64 + Send + Sync>,
-    /// The trace in which calls are recorded.
-    pub trace: Trace,
-    /// The cluster's election timeout (ms).
-    pub election_ms: u64,
-    /// Whether members serve the JSON gateway on a separate port.
-    pub is_http_apart: bool,
-}
-
-impl ClientEnv {
-    fn channel(&self, host: Host, port: u16) -> Channel {
-        let ClientEnv { net, clock, election_ms, .. } = self.clone();
-        let to = SocketAddr::new(host.ip(), port);
-        Channel::new(net, clock, to, connection::settings(election_ms))
-    }
-}
 
 /// One sequential logical process on a client host, with that host's channel to each member.
 pub struct Client {

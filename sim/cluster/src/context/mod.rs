@@ -2,7 +2,6 @@
 //!
 //! Without `cfg(madsim)` the members are real processes (see `target::real`), but the interface is the same.
 
-pub(crate) mod blame;
 pub(crate) mod fault_counters;
 #[cfg(madsim)]
 pub(crate) mod firewall;

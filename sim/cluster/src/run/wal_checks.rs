@@ -10,7 +10,12 @@ use crate::stored_log::StoredLogs;
 /// Starts the checks, if the target can decode its WAL. No member may have run yet.
 pub(super) fn install(run: &RunContext) {
     let Some(new_decoder) = run.target.wal_decoder() else { return };
-    StoredLogs::install(run.environment.clone(), run.model().clone(), new_decoder);
+    StoredLogs::install(
+        run.environment.clone(),
+        run.model().clone(),
+        new_decoder,
+        crate::admin_model::acknowledged,
+    );
     let logs = StoredLogs::of(run.model());
     run.recorder.on_success(move |record| logs.acknowledged(record));
 }

@@ -16,10 +16,8 @@ use super::cluster::ClusterLogs;
 use super::databases::{self, Case, Observation};
 use super::member::MemberLog;
 use super::{
-    Change, Content, Effect, Entry, Fact, Files, NewDecoder, WalDecoder, WalRecord, Write,
+    Blame, Change, Content, Effect, Entry, Fact, Files, NewDecoder, WalDecoder, WalRecord, Write,
 };
-use crate::admin_model::{self, AcknowledgedChanges};
-use crate::context::blame::Blame;
 
 /// The most violations that a run keeps.
 const VIOLATIONS_MAX: usize = 10_000;
@@ -32,6 +30,7 @@ struct Follower {
     environment: Environment,
     model: Model,
     new_decoder: NewDecoder,
+    acknowledged_changes: fn(&Model) -> AcknowledgedChanges,
     /// The epoch that `logs` describes.
     epoch: Option<usize>,
     logs: ClusterLogs,
@@ -44,6 +43,13 @@ struct Follower {
     violations: Vec<(&'static str, String, u64)>,
     /// Whether the checks have covered the whole run so far.
     is_complete: bool,
+}
+
+/// The ids of the members whose changes have succeeded.
+pub(crate) struct AcknowledgedChanges {
+    pub(crate) added: Vec<u64>,
+    /// The members that were only ever updated with success.
+    pub(crate) updated: Vec<u64>,
 }
 
 /// An epoch's log, and what the clients know about its entries.
@@ -91,12 +97,18 @@ impl StoredLogs {
     }
 
     /// Begins to follow the run. No member may have run yet.
-    pub(crate) fn install(environment: Environment, model: Model, new_decoder: NewDecoder) {
+    pub(crate) fn install(
+        environment: Environment,
+        model: Model,
+        new_decoder: NewDecoder,
+        acknowledged_changes: fn(&Model) -> AcknowledgedChanges,
+    ) {
         let (logs, decoders, cases, violations) = Default::default();
         *StoredLogs::of(&model).0.lock().expect("no holder panics") = Some(Follower {
             environment,
             model: model.clone(),
             new_decoder,
+            acknowledged_changes,
             epoch: Some(0),
             logs,
             decoders,
@@ -235,7 +247,7 @@ impl Follower {
 
     fn check_databases(&mut self, logs: &ClusterLogs) {
         let is_log_sound = self.violations.is_empty();
-        let log = AcknowledgedLog { logs, changes: admin_model::acknowledged(&self.model) };
+        let log = AcknowledgedLog { logs, changes: (self.acknowledged_changes)(&self.model) };
         let observations = std::mem::take(&mut self.databases);
         for Case { check, at_ns, failure } in
             databases::check(observations, &log, self.epoch == Some(0))

@@ -5,6 +5,7 @@
 //! databases with each other and with the log. The checks apply within each epoch.
 #![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated disks can be read"))]
 
+mod blame;
 mod cluster;
 mod databases;
 mod facts;
@@ -18,7 +19,10 @@ mod write;
 use std::ops::Range;
 use std::sync::Arc;
 
+pub(crate) use blame::Blame;
 pub use facts::{Change, Database, Effect, Fact, Guard};
+#[cfg(madsim)]
+pub(crate) use follow::AcknowledgedChanges;
 #[cfg(madsim)]
 pub use follow::StoredLogs;
 pub use write::Write;

@@ -16,8 +16,8 @@ use mettle_sweep::Requests;
 use mettle_sweep::known::{Extent, Known, Match, Run, Server};
 
 use super::{Finished, findings};
-use crate::context::blame::Blame;
 use crate::outcome::with_sent;
+use crate::stored_log::Blame;
 use crate::target::executable::Identity;
 
 /// The maximum number of times that a history is checked again.

@@ -57,6 +57,38 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_message_of_an_executable_has_the_same_cause() {
+        let why = || "it has another history".to_owned();
+        for fatal in [
+            Fatal::Wal(WalError::Poisoned),
+            Fatal::Store(StoreError::Failed),
+            Fatal::Store(StoreError::Corrupt(why())),
+            Fatal::Store(StoreError::UnfinishedImport),
+            Fatal::Store(StoreError::OfArbiter),
+            Fatal::Store(StoreError::OfDataMember),
+            Fatal::StateBehindLog { applied: 1, start: 2 },
+            Fatal::LogBehindState { applied: 2, last: 1 },
+            Fatal::Disowned { by: 1, why: why() },
+            Fatal::Replaced { by: 1, why: why() },
+            Fatal::Removed { by: 1 },
+            Fatal::Forked,
+            Fatal::Superseded { by: 1 },
+            Fatal::Differs { index: 1 },
+            Fatal::StateLost { start: 1 },
+            Fatal::BeyondHelp(Box::new(Fatal::LogLost)),
+            Fatal::StartsAnew(Box::new(Fatal::LogLost)),
+            Fatal::NotStopped(std::time::Duration::ZERO),
+            Fatal::TaskLost { task: "apply" },
+        ] {
+            let message = fatal.to_string();
+            let of_text = mettle_cluster::target::executable::mettled_exit(&message);
+            let of_text = of_text.map_or((Cause::Own, false), |exit| (exit.cause, exit.for_good));
+            let typed = ended(fatal);
+            assert_eq!(of_text, (typed.cause, typed.for_good), "{message}");
+        }
+    }
+
+    #[test]
     fn an_error_of_the_log_belongs_to_the_files_that_it_names() {
         let of = |path: &str| {
             let source = std::io::Error::other("input/output error");

@@ -99,6 +99,14 @@ pub(crate) struct State {
 }
 
 impl State {
+    pub(crate) fn events(&self) -> known::Events<'_> {
+        known::Events {
+            faults: &self.timeline.faults,
+            effective: &self.effective,
+            matches: &self.known,
+        }
+    }
+
     /// Returns whether a finding is a known failure, and counts it if so.
     pub(crate) fn counts_as_known(
         &mut self,
@@ -106,7 +114,7 @@ impl State {
         plan: &Plan,
         finding: &Finding,
     ) -> bool {
-        let found = known::find(rules, plan, self, finding);
+        let found = known::find(rules, plan, self.events(), finding);
         found.map(|it| self.known.push(it)).is_some()
     }
 

@@ -4,7 +4,7 @@
 pub(crate) mod json;
 
 use mettle_checker::history::Request;
-use mettle_scenarios::tape::{Step, StepPurpose};
+use mettle_scenarios::tape::{Step, StepPurpose, Tape};
 use mettle_spec::RunSpec;
 use prost_reflect::{DynamicMessage, MethodDescriptor, ReflectMessage as _};
 use serde::Deserialize;
@@ -85,7 +85,7 @@ impl Call {
         };
         let is_name = |name: &String| {
             name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_')
-                && name.strip_prefix('m').is_none_or(|number| number.parse::<u32>().is_err())
+                && !is_member(name)
         };
         if !written.save.iter().all(is_name) {
             return Err("`save` needs letters, digits and `_`, and no member's name".to_owned());
@@ -141,8 +141,37 @@ impl Call {
     }
 }
 
+/// Checks what depends on several calls, or on the rest of the plan.
+pub(crate) fn check_script(spec: &RunSpec) -> Result<(), String> {
+    spec.tape().map_or(Ok(()), check_references)?;
+    check_logins(spec)
+}
+
+/// Checks that each reference names a member, or a response that some call saves.
+fn check_references(tape: &Tape) -> Result<(), String> {
+    let steps = tape.steps.iter().filter(|step| step.is_rpc());
+    let calls: Vec<_> = steps.filter_map(|step| Some((step, Call::of(step).ok()?))).collect();
+    for (step, call) in &calls {
+        for reference in call.references() {
+            let name = reference.split('.').next().unwrap_or_default();
+            if !is_member(name) && calls.iter().all(|(_, call)| call.save.as_deref() != Some(name))
+            {
+                return Err(format!(
+                    "step {}: no call has `save = \"{name}\"`, which ${reference} needs",
+                    step.name
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn is_member(name: &str) -> bool {
+    name.strip_prefix('m').is_some_and(|number| number.parse::<u32>().is_ok())
+}
+
 /// Checks that every client of the run can log in, if a call enables authentication.
-pub(crate) fn check_logins(spec: &RunSpec) -> Result<(), String> {
+fn check_logins(spec: &RunSpec) -> Result<(), String> {
     let traffic = &spec.traffic;
     let has_own_clients = traffic.cache_clients > 0 || traffic.calls.proxy_permille > 0;
     let enables =

@@ -101,7 +101,7 @@ fn run_and_check(
     }
     if let Some(tape) = spec.tape() {
         crate::generator::check(tape)
-            .and_then(|()| crate::generator::rpc::check_logins(spec))
+            .and_then(|()| crate::generator::rpc::check_script(spec))
             .map_err(|reason| HarnessError::UnreadableTape { reason })?;
     }
     let subject = choose()?;

@@ -5,6 +5,7 @@ use mettle_exec::ExitStatus;
 use mettle_faults::exits::{self, Ending, FatalMessage, mentions, reported_disk_error};
 use mettle_world::disk::FileClass;
 
+use super::mettled_exit;
 use super::stack::Stack;
 use crate::target::{Cause, Ended};
 
@@ -23,8 +24,8 @@ const SHUTDOWN_NS: u64 = 30_000_000_000;
 const NOT_A_MEMBER: [&str; 3] =
     ["failed to find local ID", "cannot fetch cluster info", "error validating peerURLs"];
 
-/// How etcd and `mettled` report damaged or lost files, beyond the usual words.
-const DAMAGE: [&str; 14] = [
+/// How etcd reports damaged or lost files, beyond the usual words.
+const DAMAGE: [&str; 11] = [
     "already been bootstrapped",
     "failed to find database snapshot file",
     "failed to read WAL",
@@ -36,9 +37,6 @@ const DAMAGE: [&str; 14] = [
     "proto: ",
     "unexpected block type",
     "conflicting metadata",
-    "was lost",
-    "belongs to",
-    "rejects this member",
 ];
 
 /// The lines that matter for an exit.
@@ -81,6 +79,16 @@ impl Output {
             cause,
             for_good: cause == Cause::Lost(FileClass::Any),
         }
+    }
+
+    /// Like [`Output::explain`], for `mettled`, whose messages name the damaged file.
+    pub(super) fn explain_mettled(&mut self, now_ns: u64, status: ExitStatus) -> Ended {
+        let unexplained =
+            Ended { cause: Cause::Own, for_good: false, ..self.explain(now_ns, status, false) };
+        let ExitStatus::Code(code) = status else { return unexplained };
+        let message = self.lines.fatal_message(now_ns, Some(code));
+        let is_panic = matches!(message.ending, Ending::Panic);
+        mettled_exit(&printable(&message.text)).filter(|_| !is_panic).unwrap_or(unexplained)
     }
 
     fn cause(&self, now_ns: u64, FatalMessage { text, ending }: &FatalMessage) -> Cause {

@@ -11,6 +11,7 @@ mod entries;
 mod exit;
 mod layout;
 mod manifest;
+mod mettled_exit;
 pub(crate) mod probes;
 #[cfg(all(madsim, target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 pub(crate) mod processes;
@@ -46,6 +47,8 @@ use crate::stored_log::NewDecoder;
 use layout::Layout;
 pub(crate) use manifest::Identity;
 pub use manifest::{Manifest, changed_files};
+#[doc(hidden)]
+pub use mettled_exit::mettled_exit;
 pub use probes::COUNTERPARTS;
 pub use programs::Programs;
 #[cfg(madsim)]
@@ -104,6 +107,10 @@ impl Programs {
 impl Target for Executable {
     /// The name has no path, which may differ in a replay.
     fn name(&self, model: &Model) -> String {
+        // Its `Status` names the release of etcd that it is compatible with.
+        if self.programs.are_mettle() {
+            return "executable mettled".to_owned();
+        }
         let versions = Identity::with(model, |it| Vec::from_iter(it.versions.clone()));
         format!("executable {}", versions.join(" and ").escape_debug()).trim_end().to_owned()
     }

@@ -150,7 +150,11 @@ pub(super) async fn run(boot: Boot, stop: BoxFuture<'static, ()>) -> Result<(), 
         // After a graceful stop, etcd raises the signal again.
         Ok((ExitStatus::Code(0) | ExitStatus::Signal(libc::SIGTERM), true)) => return Ok(()),
         Ok((status, _)) => {
-            let ended = output.borrow_mut().explain(now_ns(), status, boot.spec.unrestricted);
+            let ended = if state.chosen.are_mettle() {
+                output.borrow_mut().explain_mettled(now_ns(), status)
+            } else {
+                output.borrow_mut().explain(now_ns(), status, boot.spec.unrestricted)
+            };
             if let Some(stack) = output.borrow().stack.text() {
                 state.observer.model().annotate(
                     Topic::Stack,

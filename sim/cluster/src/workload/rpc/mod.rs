@@ -51,6 +51,8 @@ struct Calls {
 struct State {
     /// The responses that `save` has named.
     saved: BTreeMap<String, DynamicMessage>,
+    /// Whether a call was not sent, so that the later ones do not meet the state that the scenario expects.
+    has_skipped: bool,
     logins: login::Logins,
     policy: policy::Policy,
     cluster: cluster::Changes,
@@ -101,10 +103,11 @@ impl Calls {
         let mut values = BTreeMap::new();
         for reference in call.references() {
             let value = self.look_up(&reference, step.deadline_ns).await;
+            self.state().has_skipped |= value.is_none();
             values.insert(reference.clone(), value.ok_or(format!("${reference} has no value"))?);
         }
         let resolve = |reference: &str| Ok(values[reference].clone());
-        let request = call.request(&resolve)?;
+        let request = call.request(&resolve).inspect_err(|_| self.state().has_skipped = true)?;
         let at = Member::of(step.member);
         let call_ns = self.run.now_ns();
         let reply = self.send_as(step, call, &request, &resolve).await;
@@ -134,8 +137,10 @@ impl Calls {
                 json::difference(wanted, response, &resolve)?
             }
         };
-        let reason =
-            format!("operation {}: {what}, but {}", step.name, defect.as_deref().unwrap_or(""));
+        if defect.is_some() && self.state().has_skipped {
+            return Err(format!("it {result}, after an earlier call was not sent"));
+        }
+        let reason = format!("{what}, but {}", defect.as_deref().unwrap_or(""));
         self.run.verify(checks::RPC_EXPECTED, defect.is_none(), reason);
         Ok(())
     }
