@@ -104,7 +104,7 @@ mod tests {
             run_page(&page, &scratch, &scratch).map_err(|error| error.to_string())
         };
         assert_eq!(run("$ false"), Err("`false` exited with 1:\n".to_owned()));
-        assert_eq!(run("$ cat a\nbye"), Err("`cat a` did not print `bye`:\nhello\n".to_owned()));
+        assert_eq!(run("$ cat a\nbye"), Err("`cat a` does not print `bye`:\nhello\n".to_owned()));
         assert_eq!(run("$ sleep 100 &\n$ F=a\n$ cat $F\nhello\n$ false # exits 1"), Ok(4));
     }
 }

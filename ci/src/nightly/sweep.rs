@@ -36,6 +36,7 @@ struct Summary {
     peak_mb: f64,
     groups: Vec<Group>,
     known: KnownRuns,
+    #[serde(default)]
     known_exposure: known::Exposure,
     coverage: Coverage,
     /// Only the simulator links every action, so it makes this list.

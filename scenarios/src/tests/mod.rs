@@ -146,7 +146,7 @@ fn the_documented_examples_load() {
         parse(concat!(env!("CARGO_MANIFEST_DIR"), "/guide.toml"), "guide", example, &PROBES)
             .unwrap()
     });
-    assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 2, 1, 0]);
+    assert_eq!(read.map(|scenario| scenario.faults.len()).collect::<Vec<_>>(), [0, 1, 2, 1, 0, 0]);
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub(super) static SESSION: Session = Session {
             expected: &[
                 Stdout("server     executable 3."),
                 Stdout("crash at 1 of 1"),
-                Stdout("not checked Raft"),
+                File("report/verdict.json", "Raft's messages"),
                 File("report/verdict.json", "observe.committed_on_a_durable_quorum"),
                 File("report/server.json", "\"hashes\""),
                 File("report/log.txt", "defragmenting"),

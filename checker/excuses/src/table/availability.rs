@@ -6,7 +6,8 @@ excuses! {
     HINDERED_MEMBER: "hindered_member", Own, During, ["service."],
     test "sim/cluster/src/verdict/availability.rs" an_exemption_covers_only_its_member_and_its_time;
 
-    /// A member works only in part or at times, so a proxy or a library may stay with it. A dead or isolated one is no cause.
+    /// A member works only in part or at times, so a proxy or a library may stay with it. A dead or isolated one is no cause,
+    /// except that an executable proxy gets its fixed request timeout of 5 s after any fault.
     INDIRECT_CLIENT: "indirect_client", Any, During, ["service."],
     test "sim/cluster/src/verdict/availability.rs" a_proxy_must_leave_a_dead_member;
 

@@ -20,6 +20,7 @@ use crate::context::ledger::{numbers, of_member};
 use crate::outcome::{Outcome, RejoiningMember};
 use crate::sabotage::sabotaged;
 use crate::target::Target;
+use crate::target::executable::PROXY_TIMEOUT_NS;
 
 /// Maximum delay before the supervisor restarts a member that exited (ns).
 const RESTART_NS: u64 = 1_250 * MILLISECOND;
@@ -76,11 +77,11 @@ pub(super) fn service_of(
     let behind = behind_arbiter(spec, is_small, outcome, &history.records);
     exemptions.extend(counted(model, &table::BEHIND_ARBITER, behind));
     if spec.traffic.cache_clients + spec.traffic.calls.proxy_permille > 0 {
-        exemptions.extend(counted(
-            model,
-            &table::INDIRECT_CLIENT,
-            of_indirect_clients(&exemptions),
-        ));
+        let mut indirect = of_indirect_clients(&exemptions);
+        if spec.traffic.calls.proxy_permille > 0 && !target.capabilities().takes_plan_settings {
+            indirect.extend(of_default_timeout(&exemptions));
+        }
+        exemptions.extend(counted(model, &table::INDIRECT_CLIENT, indirect));
         for (number, _) in (1..)
             .zip(model.epochs())
             .filter(|(_, it)| it.opened_ns.is_some() && it.caches_ns.is_none())
@@ -174,6 +175,18 @@ fn of_indirect_clients(exemptions: &[Exemption]) -> Vec<Exemption> {
     let partial =
         of_members.filter(|it| !it.cause.what.split(' ').take(1).any(|word| TOTAL.contains(&word)));
     partial.map(|it| Exemption { scope: Scope::Clients(vec![0]), ..it.clone() }).collect()
+}
+
+/// An executable proxy keeps its default request timeout, and may wait that long for a member that has failed it.
+fn of_default_timeout(exemptions: &[Exemption]) -> Vec<Exemption> {
+    let of_members =
+        exemptions.iter().filter(|exemption| !matches!(exemption.scope, Scope::Clients(_)));
+    let extended = |exemption: &Exemption| Exemption {
+        scope: Scope::Clients(vec![0]),
+        interval: exemption.interval.start..exemption.interval.end.saturating_add(PROXY_TIMEOUT_NS),
+        cause: exemption.cause.clone(),
+    };
+    of_members.map(extended).collect()
 }
 
 fn of_all(members: u64, time: Range<u64>, what: &str, impact: Impact) -> Exemption {
@@ -416,6 +429,9 @@ mod tests {
             of_indirect_clients(&[of_member(Member::new(2), 10..20, what, Impact::Outage)]).len()
         };
         assert_eq!(["slow_disk", "kill", "partition"].map(exempts), [1, 0, 0]);
+        let waits =
+            of_default_timeout(&[of_member(Member::new(2), 10..20, "kill", Impact::Outage)]);
+        assert_eq!(waits[0].interval, 10..20 + PROXY_TIMEOUT_NS);
     }
 
     #[test]

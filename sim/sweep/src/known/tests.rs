@@ -230,7 +230,7 @@ fn a_new_violation_beside_a_known_one_decides_the_verdict() {
     let passed = settled(&[lost(1, 0)]);
     assert_eq!((passed.verdict, passed.seen["known bug"]), (Status::Pass, 1));
     assert_eq!(
-        passed.notes[0].reason,
+        passed.notes[1].reason,
         "known failure bug (L): lost write: two writes claim revision 3"
     );
     assert_eq!(

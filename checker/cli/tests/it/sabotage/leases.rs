@@ -215,6 +215,22 @@ pub(crate) const ROWS: &[Row] = &[
         },
     },
     Row {
+        name: "lease overdue right after its grant",
+        checker: "lease",
+        alter: |case| {
+            let (id, place) = *granted(case).first()?;
+            let at = case.records[place].return_ns? + 1;
+            let Some(Response::LeaseGrant(grant)) = &case.records[place].response else {
+                return None;
+            };
+            let granted_ttl = Some(grant.ttl).filter(|ttl| *ttl > 3)?;
+            let answer = LeaseTimeToLiveResponse { id, ttl: -1, granted_ttl, ..Default::default() };
+            let request = Request::LeaseTimeToLive(LeaseTimeToLiveRequest { id, keys: false });
+            add(case, at, request, Response::LeaseTimeToLive(answer));
+            Some(())
+        },
+    },
+    Row {
         name: "renewal with a shorter TTL than granted",
         checker: "lease",
         alter: |case| {

@@ -17,6 +17,7 @@ use tokio_stream::{StreamExt as _, iter, once, pending};
 use crate::client::{Client, ClientProcesses, Converted, Route, watch_request};
 use crate::context::RunContext;
 use crate::phase::attempt::{RETRY_NS, put};
+use crate::target::executable::PROXY_TIMEOUT_NS;
 use crate::transcript::Connection;
 
 /// The manual promises a return to the cache after about 2 s.
@@ -50,9 +51,8 @@ fn recorded(run: &RunContext, client: &Client, any: Member) -> Converted {
     client.converted(any).recorded(Connection { writer: run.transcript(), from, to })
 }
 
-/// The proxy's request timeout. It has no flag, so an executable keeps the default of the client library.
 fn request_timeout_ns(run: &RunContext) -> u64 {
-    if run.capabilities().takes_plan_settings { 2 * run.election_ns() } else { 5 * SECOND }
+    if run.capabilities().takes_plan_settings { 2 * run.election_ns() } else { PROXY_TIMEOUT_NS }
 }
 
 /// Cuts the proxy off from the member that has its keep-alive stream. The stream must end before pings would end it.

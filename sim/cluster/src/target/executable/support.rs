@@ -31,6 +31,9 @@ impl Programs {
             _ if kind.word == "downgrade" => (!self.can_downgrade()).then_some(
                 "it needs etcd 3.6 or later, and the minor release before it as --swap-server",
             ),
+            _ if kind.word == "stall_task" && self.are_mettle() => {
+                Some("the tasks of mettled are visible only in the built-in server")
+            }
             Requirement::BuiltInServer(UNDOCUMENTED) if self.are_mettle() => None,
             Requirement::BuiltInServer(reason) => Some(reason),
             Requirement::SecondExecutable => {
