@@ -66,7 +66,12 @@ pub(super) fn verdict(
     }
     let faults = counts::by_kind(&outcome.faults, &spec.plan().dropped);
     let (broken, inconclusive) = history(judgement, records);
-    let mut findings = by_cause(broken, observed(outcome));
+    let mut observed = observed(outcome);
+    // The checks of files and of administration run after the traffic, each in turn.
+    if *scope == Scope::Executable {
+        observed.sort_by_key(|finding| finding.at_ns);
+    }
+    let mut findings = by_cause(broken, observed);
     findings.extend(convergence(outcome));
     if *scope == Scope::Executable && !spec.faults().any(cuts_power) {
         // Some releases acknowledge every write early, and only a power loss makes that the cause of anything else.
