@@ -125,7 +125,9 @@ impl Excuse {
             && cause.time.start <= *failure.time.end()
             && *failure.time.start() < end_ns
             && self.releases.is_none_or(|ranges| {
-                cause.release.is_some_and(|release| ranges.iter().any(|it| it.contains(&release)))
+                cause
+                    .release
+                    .is_some_and(|release| ranges.iter().any(|range| range.contains(&release)))
             })
             && self.errors.iter().any(has)
     }

@@ -107,7 +107,7 @@ impl<'a> Requests<'a> {
         let revision = record.response.as_ref().and_then(Response::header).map(|it| it.revision);
         let compacts_there = |other: &Record| {
             other.outcome != Outcome::Fail
-                && matches!(&other.request, Request::Compact(it) if Some(it.revision) == revision)
+                && matches!(&other.request, Request::Compact(compact) if Some(compact.revision) == revision)
         };
         let outcomes = [
             (UNANSWERED, record.outcome == Outcome::Unknown),

@@ -13,6 +13,25 @@ const CHANGES: [(&str, &str, i32, &str); 4] = [
     ("$lock.key", "$absent.key", 4, "which $absent.key needs"),
 ];
 
+/// The planted bug returns the previous value to a user who may only write.
+pub(super) fn a_missing_permission_is_noticed() -> Result<(), Failed> {
+    let workspace = Workspace::new("rpc permission")?;
+    let scenario = std::fs::read_to_string(root().join("scenarios/traffic/any-rpc.toml"))?;
+    let (before, _) =
+        scenario.split_once("user = \"alice:wonder\"").ok_or("alice makes no call")?;
+    let (set_up, _) = before.rsplit_once("rpc = ").ok_or("alice makes no call")?;
+    let put =
+        "rpc = { method = 'Put', request = { key = 'a', prev_kv = true }, user = 'alice:wonder' }";
+    workspace.write("writer.toml", &(set_up.replace("\"READ\"", "\"WRITE\"") + put))?;
+    workspace.run("run writer.toml --seed 1", 0)?;
+    let output =
+        workspace.run("run writer.toml --seed 1 --plant prev_kv_needs_no_read --json", 1)?.out;
+    if !output.contains("allowed without read permission") {
+        return Err(output.into());
+    }
+    workspace.remove()
+}
+
 pub(super) fn another_result_is_no_pass() -> Result<(), Failed> {
     let workspace = Workspace::new("any rpc")?;
     let scenario = std::fs::read_to_string(root().join("scenarios/traffic/any-rpc.toml"))?;

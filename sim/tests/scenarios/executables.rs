@@ -48,6 +48,11 @@ pub(super) static SESSION: Session = Session {
             code: 0,
             expected: &[Stdout("rpc")],
         },
+        Line {
+            words: "run etcd/frozen-goroutine --server etcd --server-flag=--wal-dir=/data/wal --server-flag=--auto-compaction-retention=1s --seed 1",
+            code: 0,
+            expected: &[Stdout("raft")],
+        },
         Line { words: "run etcd/frozen-goroutine --server etcd --seed 1", code: 0, expected: &[] },
         Line {
             words: "run etcd/applied-twice --server etcd --server-env GOGC",

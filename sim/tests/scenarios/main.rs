@@ -75,6 +75,7 @@ fn fast() -> Vec<Test> {
         ),
         Test::new("known::a scenario chooses its RPC", known::the_rpc_is_recorded),
         Test::new("rpc::another result is no pass", any_rpc::another_result_is_no_pass),
+        Test::new("rpc::a missing permission is noticed", any_rpc::a_missing_permission_is_noticed),
         Test::new("regions::a write takes one round trip", regions::writes_take_one_round_trip),
         Test::new("tape::a step can be removed", || {
             recorded_workload::without_one_step("smoke/basic-3", 1)

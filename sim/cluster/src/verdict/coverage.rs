@@ -48,7 +48,7 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     });
     let mut unrun: Vec<_> = steps.collect();
     if required(Floor::WRITTEN_OPERATIONS) > 0 && run.context.is_some() {
-        let script = spec.tape().into_iter().flat_map(|it| &it.steps);
+        let script = spec.tape().into_iter().flat_map(|tape| &tape.steps);
         let unsent = script.filter(|step| !ledger.model().has_begun(step.name));
         unrun.extend(unsent.map(|step| {
             let reason = if step.is_rpc() && outcome.is_from_outside {

@@ -59,7 +59,7 @@ async fn process(run: RunContext, number: ClientNumber, lanes: Vec<Lane>) {
     let env = run.client_env(number);
     let mut stream = run.environment.streams.open("cache client", number.get().into(), 0);
     let [library, candidate] = [Route::Direct, Route::Relayed]
-        .map(|it| it.connect(&env, &run.spec, run.capabilities(), run.model(), &mut stream));
+        .map(|route| route.connect(&env, &run.spec, run.capabilities(), run.model(), &mut stream));
     // A cache of fewer keys needs progress notifications to learn the current revision.
     let range = KeyRange::prefix(["", "k", "k000"][stream.below(3) as usize]);
     let cache = Cache::new(library.clone(), range, cache_options(&env, &mut stream));

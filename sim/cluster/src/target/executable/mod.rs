@@ -178,7 +178,7 @@ impl Target for Executable {
         if planned
             .action
             .fault()
-            .and_then(|it| self.programs.supported_form(it, planned.target))
+            .and_then(|fault| self.programs.supported_form(fault, planned.target))
             .is_some()
         {
             return Err(format!("{UNDOCUMENTED} with these options; see docs/etcd.md"));

@@ -282,7 +282,7 @@ impl State {
         let has_wal = self
             .environment
             .disk
-            .view_durable(member, |it| !it.files(layout().wal_directory()).is_empty());
+            .view_durable(member, |disk| !disk.files(layout().wal_directory()).is_empty());
         let mut is_installing = self.chosen.strict_posix && release.is_some() && !has_wal;
         let command = command::member(self.chosen, program, boot)?
             .on_line(move |line| {

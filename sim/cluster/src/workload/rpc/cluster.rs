@@ -55,7 +55,8 @@ impl Calls {
         request: &DynamicMessage,
         deadline_ns: u64,
     ) -> Option<Change> {
-        let (run, model) = (&self.run, self.run.model());
+        let run = &self.run;
+        let model = run.model();
         let subject = match method {
             "MemberAdd" => {
                 let peer_urls = typed::<pb::MemberAddRequest>(request).peer_urls;
@@ -123,7 +124,9 @@ impl Calls {
     }
 
     fn close(&self, change: &Change) {
-        let (run, model, now_ns) = (&self.run, self.run.model(), self.run.now_ns());
+        let run = &self.run;
+        let model = run.model();
+        let now_ns = run.now_ns();
         self.exempt_all(change.call_ns, &change.method);
         for member in model.machines(|_| true) {
             model.restore(member, Impairment::Targeted, now_ns);
@@ -151,7 +154,8 @@ impl Calls {
 
     /// Takes over a member list. A removed member is stopped, and an added one is not started.
     fn adopt(&self, members: &[pb::Member]) {
-        let (run, model) = (&self.run, self.run.model());
+        let run = &self.run;
+        let model = run.model();
         for machine in model.machines(|_| true) {
             let entry = members.iter().find(|listed| self.machine_of(listed) == Some(machine));
             let before = model.machine(machine);

@@ -153,7 +153,8 @@ impl Calls {
         call: &Call,
         request: &DynamicMessage,
     ) -> Reply {
-        let (at, method) = (Member::of(step.member), call.method.name());
+        let at = Member::of(step.member);
+        let method = call.method.name();
         let change = self.begin_change(at, method, request, step.deadline_ns).await;
         let attempt = self.begin_attempt(call, request);
         let implied = locks::imply(client, at, method, request);
