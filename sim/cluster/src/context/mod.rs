@@ -412,11 +412,8 @@ impl RunContext {
 
     /// Boots the host for the client `number`, and returns a client on it.
     pub fn client(&self, number: ClientNumber) -> Client {
-        // Members ask for certificates only with `access`. A script that enables authentication needs tokens.
-        let has_root_certificate =
-            self.capabilities().has_root_certificate && self.spec.traffic.access;
         Client::new(self.client_env(number), number, self.spec.members, self.recorder.clone())
-            .calling(Capabilities { has_root_certificate, ..self.capabilities() })
+            .calling(self.capabilities())
             .with_model(self.model().clone())
             .with_edge_cases(self.has_edge_cases())
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::OptionFuture;
 use mettle_platform::{BoxFuture, Listener, Net, Stream, TlsSession};
+use mettle_scenarios::Plan;
 use mettle_scenarios::tape::Step;
 use mettle_spec::RunSpec;
 use mettle_world::host::{CLIENT_PORT, ClientNumber, HTTP_PORT, Host};
@@ -16,10 +17,17 @@ pub fn with_root_certificates(net: Arc<dyn Net>, shares_port: bool) -> Arc<dyn N
     Arc::new(Certified { net, shares_port })
 }
 
+/// Returns whether a workload or a scripted call may enable authentication.
+#[doc(hidden)]
+pub fn may_authenticate(plan: &Plan) -> bool {
+    plan.traffic.access
+        || plan.tape.as_ref().is_some_and(|tape| tape.steps.iter().any(Step::is_rpc))
+}
+
 /// Returns whether clients call the JSON gateway on its own port. With authentication they do, because the gateway
 /// rejects a certificate with a common name, and connections to that port have none.
 pub(crate) fn is_http_apart(spec: &RunSpec) -> bool {
-    spec.limits.http_apart == 1 || spec.traffic.access
+    spec.limits.http_apart == 1 || may_authenticate(spec.plan())
 }
 
 struct Certified {

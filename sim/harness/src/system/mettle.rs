@@ -1,6 +1,6 @@
 //! The [`System`] for Mettle's server.
 
-use mettle_cluster::target::certificate::with_root_certificates;
+use mettle_cluster::target::certificate::{may_authenticate, with_root_certificates};
 use mettle_platform::{BoxFuture, Platform};
 use mettle_server::api::AccessConfig;
 use mettle_server::probe::NAMES;
@@ -49,7 +49,7 @@ impl System for Mettle {
             config.limits.wal_spare_segments = 0;
         }
         let access = AccessConfig { auth: auth(&seat.plan.limits), ..AccessConfig::default() };
-        if seat.plan.traffic.access {
+        if may_authenticate(&seat.plan) {
             let shares_port = config.listen_client_http.is_empty();
             platform.net = with_root_certificates(platform.net, shares_port);
         }

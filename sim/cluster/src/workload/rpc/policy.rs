@@ -199,7 +199,12 @@ impl Calls {
     ) {
         let Attempt { method, user, decision } = attempt;
         let state = &mut *self.state();
-        let is_denied = reply.as_ref().is_err_and(|status| is_denial(status.message()));
+        // In a change of the policy, the user that is not found is the one to change.
+        let is_about_subject =
+            |error: &str| CHANGES.contains(&&*method) && error.ends_with("not found");
+        let is_denied = reply.as_ref().is_err_and(|status| {
+            is_denial(status.message()) && !is_about_subject(status.message())
+        });
         let asked = quoted(&format!("{method} {}", fields(request)));
         let what =
             format!("{asked} by {} at {at}", user.as_deref().unwrap_or("an anonymous client"));
