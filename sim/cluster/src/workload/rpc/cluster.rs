@@ -1,5 +1,6 @@
 //! Tells the cluster model what a scripted call does to the members and the alarms, as an operator's action would.
 
+use futures_util::future::join_all;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_observe::model::{Impairment, Listed};
@@ -32,6 +33,8 @@ pub(super) struct Change {
     call_ns: u64,
     /// The machine whose member it adds, removes or changes.
     subject: Option<Member>,
+    /// The id of the member that it removes.
+    removed: Option<u64>,
     alarm: Option<pb::AlarmRequest>,
 }
 
@@ -64,12 +67,15 @@ impl Calls {
             }
             "MemberRemove" | "MemberUpdate" => {
                 let id = request.get_field_by_name("id")?.as_u64();
-                let list =
-                    self.operator.member_list(at, false, deadline_ns).await.unwrap_or_default();
-                list.members
-                    .iter()
-                    .find(|listed| Some(listed.id) == id)
-                    .and_then(|listed| self.machine_of(listed))
+                let machines = model.machines(|_| true);
+                let ids =
+                    join_all(machines.iter().map(|machine| self.member_id(*machine, deadline_ns)))
+                        .await;
+                machines
+                    .into_iter()
+                    .zip(ids)
+                    .find(|(_, listed)| *listed == id)
+                    .map(|(machine, _)| machine)
             }
             "MemberPromote" | "MoveLeader" | "Defragment" | "Alarm" | "Downgrade" => None,
             _ => return None,
@@ -92,7 +98,9 @@ impl Calls {
                 run.cluster.retire(subject, REMOVED);
             }
         }
-        Some(Change { method: method.to_owned(), call_ns, subject, alarm })
+        let removed =
+            (method == "MemberRemove").then(|| typed::<pb::MemberRemoveRequest>(request).id);
+        Some(Change { method: method.to_owned(), call_ns, subject, removed, alarm })
     }
 
     pub(super) fn end_change(&self, change: Option<Change>, reply: &Reply) {
@@ -164,8 +172,7 @@ impl Calls {
                 is_learner: entry.is_learner,
             });
             if listed.is_none() && before.listed.is_some() {
-                run.observer.has_vote(machine, false);
-                run.clone().kill(machine);
+                self.stop_removed(machine);
             }
             if listed.is_some() != before.listed.is_some() {
                 run.ledger.exempt_outage(
@@ -176,6 +183,11 @@ impl Calls {
             }
             model.update(machine, |machine| machine.listed = listed);
         }
+    }
+
+    fn stop_removed(&self, machine: Member) {
+        self.run.observer.has_vote(machine, false);
+        self.run.clone().kill(machine);
     }
 
     fn note_disarmed(&self, alarm: pb::AlarmMember) {
@@ -212,7 +224,16 @@ impl Calls {
             } else if let Ok(list) = self.operator.member_list(at, true, SECOND).await {
                 self.adopt(&list.members);
                 let undecided = std::mem::take(&mut self.state().cluster.undecided);
-                undecided.iter().for_each(|change| self.close(change));
+                for change in &undecided {
+                    // The list may have another member on the same machine by now.
+                    let is_gone = |id| list.members.iter().all(|listed| listed.id != id);
+                    if let Some(machine) =
+                        change.subject.filter(|_| change.removed.is_some_and(is_gone))
+                    {
+                        self.stop_removed(machine);
+                    }
+                    self.close(change);
+                }
             }
             if run.now_ns() >= deadline_ns {
                 return;
