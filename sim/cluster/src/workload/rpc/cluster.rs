@@ -185,6 +185,30 @@ impl Calls {
         }
     }
 
+    /// Ends the changes without a result. A removal could still take effect later, so it is completed first.
+    async fn settle_undecided(&self, at: Member, members: &[pb::Member]) {
+        let is_listed = |id: &u64| members.iter().any(|listed| listed.id == *id);
+        let pending = self
+            .state()
+            .cluster
+            .undecided
+            .iter()
+            .filter_map(|change| change.removed)
+            .find(is_listed);
+        if let Some(id) = pending {
+            return drop(self.operator.member_remove(at, id, SECOND).await);
+        }
+        self.adopt(members);
+        let undecided = std::mem::take(&mut self.state().cluster.undecided);
+        for change in &undecided {
+            // The list may have another member on the same machine by now.
+            if let Some(machine) = change.subject.filter(|_| change.removed.is_some()) {
+                self.stop_removed(machine);
+            }
+            self.close(change);
+        }
+    }
+
     fn stop_removed(&self, machine: Member) {
         self.run.observer.has_vote(machine, false);
         self.run.clone().kill(machine);
@@ -222,18 +246,7 @@ impl Calls {
             } else if !is_undecided {
                 return;
             } else if let Ok(list) = self.operator.member_list(at, true, SECOND).await {
-                self.adopt(&list.members);
-                let undecided = std::mem::take(&mut self.state().cluster.undecided);
-                for change in &undecided {
-                    // The list may have another member on the same machine by now.
-                    let is_gone = |id| list.members.iter().all(|listed| listed.id != id);
-                    if let Some(machine) =
-                        change.subject.filter(|_| change.removed.is_some_and(is_gone))
-                    {
-                        self.stop_removed(machine);
-                    }
-                    self.close(change);
-                }
+                self.settle_undecided(at, &list.members).await;
             }
             if run.now_ns() >= deadline_ns {
                 return;
