@@ -110,6 +110,11 @@ pub trait Target: Send + Sync + 'static {
         self.own_setting(name).and_then(|value| value.parse().ok()).or(planned)
     }
 
+    /// Returns whether the user's own flags make the members compact.
+    fn has_own_retention(&self) -> bool {
+        self.own_setting("auto-compaction-retention").is_some_and(|retention| retention != "0")
+    }
+
     /// Returns whether the server's tokens are signed, and so stay valid without its state.
     fn signs_tokens(&self, spec: &RunSpec) -> bool {
         spec.limits.signed_tokens == 1

@@ -37,11 +37,6 @@ pub(crate) fn kept_ns(run: &RunContext) -> Option<u64> {
     (seconds > 0 && run.capabilities().takes_plan_settings).then_some(seconds * SECOND)
 }
 
-/// Returns whether the user's own flags make the members compact.
-pub(crate) fn has_own_retention(run: &RunContext) -> bool {
-    run.target.own_setting("auto-compaction-retention").is_some_and(|retention| retention != "0")
-}
-
 /// Polls the members until the run ends, and checks that they do not compact too early.
 async fn watch(run: RunContext) {
     let Some(kept_ns) = kept_ns(&run) else { return };
@@ -127,7 +122,7 @@ pub(crate) async fn forgets(run: RunContext, kept_ns: u64) {
 /// Adds the automatic compactions to the history as calls with an unknown outcome: one for each compact revision that a
 /// watcher was cancelled with, and one for the final revision of each epoch.
 pub(super) fn record_compactions(run: &RunContext, outcome: &mut Outcome) {
-    let own_kept_ns = has_own_retention(run).then(|| {
+    let own_kept_ns = run.target.has_own_retention().then(|| {
         run.model().not_checked("which revisions --auto-compaction-retention keeps".to_owned());
         0
     });

@@ -7,7 +7,6 @@ use crate::client::Client;
 use crate::client::snapshot::all_keys;
 use crate::generator::paging::next_page;
 use crate::phase::attempt::Attempt;
-use crate::workload::retention::has_own_retention;
 
 /// Maximum number of keys per page of a serializable read.
 const PAGE: i64 = 256;
@@ -67,7 +66,10 @@ impl Attempt<'_> {
             }
             let error = called.error().unwrap_or_default();
             // The older revision is a guess then, and the checks of the history judge the refusal.
-            if at > 0 && error.ends_with("has been compacted") && has_own_retention(self.run) {
+            if at > 0
+                && error.ends_with("has been compacted")
+                && self.run.target.has_own_retention()
+            {
                 break;
             }
             let reason = format!("no serializable read at {member} succeeded; last error: {error}");

@@ -84,7 +84,8 @@ impl Programs {
     pub fn plan(&self, scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
         let fitted = self.fit(scenario);
         // The quiet period serves only the availability checks, which decide nothing for etcd.
-        let draw = if self.are_mettle() { planner::plan } else { planner::without_quiet_period };
+        let draw =
+            if self.are_one_mettled() { planner::plan } else { planner::without_quiet_period };
         let mut plan = draw(&fitted, seed, plants, &probes::drawn());
         if scenario.swarm.is_some() {
             for planned in &mut plan.faults {
@@ -127,17 +128,21 @@ impl Target for Executable {
     }
 
     fn capabilities(&self) -> Capabilities {
-        let own = if self.programs.are_mettle() {
+        let own = if self.programs.are_one_mettled() {
             let promotes_learners = settings::promotes_learners(&self.programs);
             Capabilities { promotes_learners, ..Capabilities::METTLED }
         } else {
-            Capabilities { has_maintenance_api: true, ..Capabilities::default() }
+            Capabilities {
+                has_maintenance_api: true,
+                has_no_known_deviations: self.programs.are_mettle(),
+                ..Capabilities::default()
+            }
         };
         Capabilities { has_peer_tls: self.programs.has_peer_tls(), ..own }
     }
 
     fn scope(&self) -> Scope {
-        if self.programs.are_mettle() { Scope::All } else { Scope::Executable }
+        if self.programs.are_one_mettled() { Scope::All } else { Scope::Executable }
     }
 
     fn plan(&self, scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
@@ -155,7 +160,7 @@ impl Target for Executable {
             reason: cause.to_string(),
             trace: Vec::new(),
         })?;
-        let is_mettle = self.programs.are_mettle();
+        let is_mettle = self.programs.are_one_mettled();
         let gaps = [
             (!is_mettle, "Mettle's own promises, such as availability, which give only notes"),
             (!self.is_etcd, "the WALs and databases, of which only etcd's are read"),

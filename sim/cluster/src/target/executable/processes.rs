@@ -74,7 +74,7 @@ pub(crate) fn check_support() -> io::Result<bool> {
 
 /// Gives the disks a file system. No clone of the environment may exist yet.
 pub(crate) fn mount(chosen: &Programs, environment: &mut Environment) {
-    let is_strict = chosen.strict_posix || chosen.are_mettle();
+    let is_strict = chosen.strict_posix || chosen.are_one_mettled();
     let profile = if is_strict { Profile::Unordered } else { Profile::Journalled };
     LAYOUT.get_or_init(|| Layout::of(chosen).expect("the run was admitted"));
     let classify = |path: &str| layout().classify(path);

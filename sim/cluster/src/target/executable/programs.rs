@@ -98,6 +98,13 @@ impl Programs {
         names.all(|it| it.to_string_lossy().starts_with("mettled"))
     }
 
+    /// Returns whether all members always run the same `mettled`. Of two, one is from another release, which may not
+    /// have made this one's promises.
+    pub(crate) fn are_one_mettled(&self) -> bool {
+        let mut programs = self.server.iter().chain(&self.swap_server);
+        self.are_mettle() && programs.all(|program| *program == self.server[0])
+    }
+
     /// Returns the programs, and the files that they are given.
     pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
         self.server.iter().chain(&self.swap_server).chain(&self.server_file)

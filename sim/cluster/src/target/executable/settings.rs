@@ -64,7 +64,7 @@ pub(super) fn variables(
 
 /// Returns whether the leader is told to promote learners, which only `mettled` can.
 pub(super) fn promotes_learners(chosen: &Programs) -> bool {
-    chosen.are_mettle() && !is_overridden(chosen, PROMOTE_LEARNERS)
+    chosen.are_one_mettled() && !is_overridden(chosen, PROMOTE_LEARNERS)
 }
 
 /// Describes the scenario's settings that the user's own flags and variables replace.

@@ -34,7 +34,7 @@ impl Programs {
             _ if kind.word == "stall_task" && self.are_mettle() => {
                 Some("the tasks of mettled are visible only in the built-in server")
             }
-            Requirement::BuiltInServer(UNDOCUMENTED) if self.are_mettle() => None,
+            Requirement::BuiltInServer(UNDOCUMENTED) if self.are_one_mettled() => None,
             Requirement::BuiltInServer(reason) => Some(reason),
             Requirement::SecondExecutable => {
                 self.swap_server.is_none().then_some("it needs --swap-server")
@@ -43,7 +43,7 @@ impl Programs {
                 .restore_tool()
                 .is_none()
                 .then_some("it needs etcdutl or etcdctl beside --server"),
-            _ if self.are_mettle() => None,
+            _ if self.are_one_mettled() => None,
             requires if damages_a_disk(kind) || requires == Requirement::DamageTolerance => {
                 (!unrestricted).then_some(
                     "etcd does not promise to survive it; `unrestricted = true` injects it anyway",
@@ -84,7 +84,7 @@ impl Programs {
         let Scenario { cluster, traffic, .. } = &mut scenario;
         cluster.arbiter = Number::One(0);
         cluster.replicas = Number::One(0);
-        if self.are_mettle() {
+        if self.are_one_mettled() {
             return scenario;
         }
         traffic.cache_clients = Number::One(0);
@@ -99,7 +99,7 @@ impl Programs {
     /// Returns a maintenance action in the form that applies to these programs, if that differs.
     pub(crate) fn supported_form(&self, fault: &Fault, target: Target) -> Option<(Fault, Target)> {
         let is_offline_backup = matches!(fault, Fault::Maintenance(Maintenance::SaveBackup { .. }));
-        documented_form(fault, target).filter(|_| is_offline_backup || !self.are_mettle())
+        documented_form(fault, target).filter(|_| is_offline_backup || !self.are_one_mettled())
     }
 }
 
