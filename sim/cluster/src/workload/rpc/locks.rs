@@ -21,8 +21,12 @@ pub(super) fn imply(
     let [write, undo] = writes(method, request).map(|write| Some(client.implied(at, write?)));
     move |reply| {
         let was_sent = !reply.as_ref().is_err_and(never_sent);
-        write.into_iter().for_each(|end| end(was_sent));
-        undo.into_iter().for_each(|end| end(was_sent && reply.is_err()));
+        if let Some(end) = write {
+            end(was_sent);
+        }
+        if let Some(end) = undo {
+            end(was_sent && reply.is_err());
+        }
     }
 }
 

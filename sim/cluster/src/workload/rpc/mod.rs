@@ -200,7 +200,7 @@ fn error_text(status: &Status) -> String {
 }
 
 fn quoted(text: &str) -> String {
-    mettle_checker::display::fitted(text.trim_end_matches([' ', ':']), QUOTED_MAX).to_string()
+    mettle_checker::display::fitted(text.trim_end_matches([' ', ':']), QUOTED_MAX)
 }
 
 /// Returns whether an error says only that the cluster did not decide the call in time. It may still take effect.
