@@ -162,6 +162,7 @@ impl Target for Executable {
         })?;
         let is_mettle = self.programs.are_one_mettled();
         let gaps = [
+            (self.programs.hides_log(), "why a member exits, because --log-outputs lacks stderr"),
             (!is_mettle, "Mettle's own promises, such as availability, which give only notes"),
             (!self.is_etcd, "the WALs and databases, of which only etcd's are read"),
             (

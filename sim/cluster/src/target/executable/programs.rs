@@ -105,6 +105,12 @@ impl Programs {
         self.are_mettle() && programs.all(|program| *program == self.server[0])
     }
 
+    /// Returns whether `--log-outputs` sends the log only to places that the simulator does not read.
+    pub(crate) fn hides_log(&self) -> bool {
+        let is_captured = |output: &str| ["default", "stderr", "stdout"].contains(&output);
+        self.setting("log-outputs").is_some_and(|outputs| !outputs.split(',').any(is_captured))
+    }
+
     /// Returns the programs, and the files that they are given.
     pub fn files(&self) -> impl Iterator<Item = &PathBuf> {
         self.server.iter().chain(&self.swap_server).chain(&self.server_file)

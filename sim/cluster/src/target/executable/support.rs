@@ -150,10 +150,5 @@ pub(super) fn check_flags(programs: &Programs) -> Result<(), HarnessError> {
         let reason = "with --config-file, a member ignores the flags that place it in the cluster";
         return refuse(reason.to_owned(), "pass the file's settings with --server-flag");
     }
-    let is_captured = |output: &str| ["default", "stderr", "stdout"].contains(&output);
-    if programs.setting("log-outputs").is_some_and(|outputs| !outputs.split(',').any(is_captured)) {
-        let reason = "--log-outputs hides the log, which says why a member has exited";
-        return refuse(reason.to_owned(), "add stderr to its list");
-    }
     Ok(())
 }
