@@ -1,4 +1,4 @@
-//! Tests data directories that an earlier version left in the middle of a repair, a join or a forced start.
+//! Tests data directories that an earlier version left in the middle of a wait, a repair, a join or a forced start.
 //!
 //! In each fixture, m3 is the member in question. It was killed at that moment, unless the test says otherwise.
 
@@ -30,7 +30,7 @@ struct Fixture {
 impl Fixture {
     /// Unpacks a fixture, in which m3 must have all of `files`.
     fn new(name: &str, network: u8, files: &[&str]) -> Fixture {
-        let dir = unpacked(&format!("bbcb2739-{name}"));
+        let dir = unpacked(name);
         for file in files {
             assert!(dir.join("m3").join(file).exists(), "invalid fixture: no {file}");
         }
@@ -107,26 +107,28 @@ fn copies_of_own_write(path: &Path) -> usize {
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_member_that_has_noticed_its_lost_wal_rejoins() {
-    Fixture::new("log-unread", 1, &["log.unread"]).recovers(&[1, 2, 3], &[]).await;
+    Fixture::new("bbcb2739-log-unread", 1, &["log.unread"]).recovers(&[1, 2, 3], &[]).await;
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_member_that_was_rejected_as_an_old_copy_rejoins() {
-    Fixture::new("log-lost", 2, &["log.lost"]).recovers(&[1, 2, 3], &[]).await;
+    Fixture::new("bbcb2739-log-lost", 2, &["log.lost"]).recovers(&[1, 2, 3], &[]).await;
 }
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_member_that_has_noticed_its_damaged_state_is_repaired() {
-    Fixture::new("state-lost", 3, &["state.lost"]).recovers(&[1, 2, 3], &[]).await;
+    Fixture::new("bbcb2739-state-lost", 3, &["state.lost"]).recovers(&[1, 2, 3], &[]).await;
 }
 
 /// The cluster has readmitted m3, which has not yet begun its new WAL.
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn an_interrupted_rejoin_is_repeated() {
-    Fixture::new("rejoining", 4, &["log.damaged", "log.lost"]).recovers(&[1, 2, 3], &[]).await;
+    Fixture::new("bbcb2739-rejoining", 4, &["log.damaged", "log.lost"])
+        .recovers(&[1, 2, 3], &[])
+        .await;
 }
 
 /// m3 has just written its `members` file. Its WAL and its state file, which are created first, are empty.
@@ -134,14 +136,14 @@ async fn an_interrupted_rejoin_is_repeated() {
 #[tokio::main(flavor = "current_thread")]
 async fn an_added_member_with_an_empty_wal_joins() {
     let flags = ["--initial-cluster-state=existing"];
-    Fixture::new("added", 5, &["members"]).recovers(&[1, 2, 3], &flags).await;
+    Fixture::new("bbcb2739-added", 5, &["members"]).recovers(&[1, 2, 3], &flags).await;
 }
 
 /// m3 was rolled back to when it was the only member, took a write, and was then found by m1 and m2.
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_sole_member_that_was_found_by_its_cluster_deletes_no_write() {
-    let mut fixture = Fixture::new("found", 6, &["cluster.found", "state.redb"]);
+    let mut fixture = Fixture::new("bbcb2739-found", 6, &["cluster.found", "state.redb"]);
     let before = copies_of_own_write(&fixture.dir.join("m3"));
     assert!(before > 0, "invalid fixture");
     let [other, _] = fixture.start_all(&[3], &[]);
@@ -158,7 +160,8 @@ async fn a_sole_member_that_was_found_by_its_cluster_deletes_no_write() {
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_sole_member_that_has_set_its_data_aside_joins() {
-    let mut fixture = Fixture::new("set-aside", 7, &["cluster.found", "set-aside/1/state.redb"]);
+    let mut fixture =
+        Fixture::new("bbcb2739-set-aside", 7, &["cluster.found", "set-aside/1/state.redb"]);
     let aside = fixture.dir.join("m3/set-aside/1");
     let before = copies_of_own_write(&aside);
     assert!(before > 0, "invalid fixture");
@@ -170,7 +173,7 @@ async fn a_sole_member_that_has_set_its_data_aside_joins() {
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_removed_member_exits_again() {
-    let mut fixture = Fixture::new("removed", 8, &["member.removed"]);
+    let mut fixture = Fixture::new("bbcb2739-removed", 8, &["member.removed"]);
     fixture.start_all(&[1, 2, 3], &[]);
     let member = &mut fixture.processes[2];
     let has_exited = wait_until(|| member.try_wait().unwrap().is_some()).is_ok();
@@ -182,10 +185,48 @@ async fn a_removed_member_exits_again() {
 #[test]
 #[tokio::main(flavor = "current_thread")]
 async fn a_forced_member_ignores_the_flag() {
-    let mut fixture = Fixture::new("forced", 9, &["cluster.forced"]);
+    let mut fixture = Fixture::new("bbcb2739-forced", 9, &["cluster.forced"]);
     let member = fixture.start(3, &[1, 2, 3], &["--force-new-cluster"]);
     fixture.serves(&member).await;
     has_the_history_and_takes_writes(&member).await;
     let listed = ClusterClient::new(member).member_list(MemberListRequest::default()).await;
     assert_eq!(listed.unwrap().into_inner().members.len(), 2);
+}
+
+/// In the next three, m3 was waiting for a quorum, because m2 was down.
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn a_wiped_member_that_was_waiting_rejoins() {
+    Fixture::new("906a7ad3-wiped", 10, &["identity", "log.unread"]).recovers(&[1, 2, 3], &[]).await;
+}
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn an_old_copy_that_was_waiting_rejoins() {
+    Fixture::new("906a7ad3-old-copy", 11, &["identity", "log.lost"])
+        .recovers(&[1, 2, 3], &[])
+        .await;
+}
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn a_member_that_was_waiting_without_its_wal_rejoins() {
+    Fixture::new("906a7ad3-wal-lost", 12, &["identity", "state.redb"])
+        .recovers(&[1, 2, 3], &[])
+        .await;
+}
+
+/// m3 was rolled back to when it was the only member, took a write, and then waited for an operator.
+#[test]
+#[tokio::main(flavor = "current_thread")]
+async fn a_recorded_conflict_lasts_until_a_force() {
+    let mut fixture = Fixture::new("906a7ad3-conflict", 13, &["identity", "cluster.found"]);
+    fixture.start(3, &[3], &[]);
+    let waits = wait_until(|| fixture.log().contains("waiting for an operator"));
+    assert!(waits.is_ok(), "{}", fixture.log());
+    fixture.processes[0].kill().unwrap();
+    fixture.processes[0].wait().unwrap();
+    let member = fixture.start(3, &[3], &["--force-new-cluster"]);
+    fixture.serves(&member).await;
+    assert_eq!(all(&member, 0).await.unwrap()[0].value, OWN_WRITE);
 }
