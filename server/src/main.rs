@@ -23,6 +23,8 @@ mod real {
     use std::sync::Arc;
     use std::time::Duration;
 
+    use mettle_core::internal::FatalInternals as _;
+    use mettle_core::remedy::Remedy;
     use mettle_server::flags::{self, Flags, ParsedFlags, StartError};
     use mettle_server::node::Fatal;
     use mettle_server::platform::real::{self, Syncs};
@@ -145,11 +147,26 @@ mod real {
             Err(error @ Fatal::StartsAnew(_)) => Ok(start_again(&error, &stop)),
             // Exit with status 0, as etcd does, so that a supervisor does not restart the removed member.
             Err(error @ Fatal::Removed { .. }) => {
-                fail(&error.to_string());
+                fail(&with_directories(&error, &flags));
                 Ok(ExitCode::SUCCESS)
             }
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(with_directories(&error, &flags)),
         }
+    }
+
+    /// Adds the paths to a message whose remedies move this member's directories.
+    fn with_directories(error: &Fatal, flags: &Flags) -> String {
+        if !error.remedies().iter().any(Remedy::moves_directories) {
+            return error.to_string();
+        }
+        let data_dir = flags.data_dir();
+        let wal_dir = std::fs::read_link(data_dir.join(mettle_server::wal::DIR));
+        let wal_dir = wal_dir.map(|path| format!(", and its --wal-dir is {}", path.display()));
+        format!(
+            "{error}. This member's data directory is {}{}",
+            data_dir.display(),
+            wal_dir.unwrap_or_default()
+        )
     }
 
     /// Prints a command-line error, or the requested help or version.

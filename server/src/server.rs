@@ -44,6 +44,9 @@ use crate::api::AccessConfig;
 use crate::planted;
 use driver::{Driver, Host, Outcome};
 use listeners::{ClientListener, Listeners, PeerPort, client_settings, serve_peers};
+#[cfg(madsim)]
+#[doc(hidden)]
+pub use mettle_core::node::membership::members_file::without_ids as members_file_without_ids;
 pub use offline::{Stopped, open_stopped};
 pub use restore::{Origin, restore, restore_as};
 use running::{Components, Running};
@@ -275,7 +278,8 @@ async fn start(
     );
     let traffic = service.traffic().clone();
     host.port.open(service);
-    let storage = opened.into_storage(core_config(&config, &platform, own));
+    let storage =
+        opened.into_storage(core_config(&config, &platform, own), config.heartbeat_interval);
     ballast.reserve(&platform.disk).await?;
     let witnesses = members.iter().filter(|member| !member.is_learner && member.id != own);
     let witnesses = witnesses.map(|member| member.id).collect();

@@ -8,6 +8,7 @@ use sha1::{Digest, Sha1};
 use crate::consensus::types::MemberKind;
 use crate::identity::Identity;
 use crate::limits::Limits;
+use crate::remedy::{Advice, DROP_ARBITER};
 
 /// A member's configuration. `mettled` builds it from etcd's flags.
 #[derive(Clone, Debug)]
@@ -118,7 +119,10 @@ pub enum ConfigError {
     )]
     ReplicaVotes,
     /// An arbiter is the only voter.
-    #[error("--arbiter is set, but this member is the only voter: an arbiter needs data members")]
+    #[error(
+        "--arbiter is set, but this member is the only voter: an arbiter needs data members{}",
+        Advice(&[DROP_ARBITER])
+    )]
     ArbiterAlone,
 }
 
@@ -130,18 +134,6 @@ impl Config {
             (false, true) => MemberKind::ReadReplica,
             (false, false) => MemberKind::Data,
         }
-    }
-
-    /// Checks that the member's kind fits its place among `voters`.
-    pub(crate) fn check_kind(&self, own: u64, voters: &[u64]) -> Result<(), ConfigError> {
-        let rules = self.kind().rules();
-        if !rules.may_vote && voters.contains(&own) {
-            return Err(ConfigError::ReplicaVotes);
-        }
-        if !rules.is_copy && voters == [own] {
-            return Err(ConfigError::ArbiterAlone);
-        }
-        Ok(())
     }
 
     /// Returns the number of listen addresses that share the client connection limit.

@@ -13,16 +13,15 @@ use mettle_platform::BoxFuture;
 use tokio::sync::mpsc;
 
 use crate::command::{
-    AuthError, Command, KeyRange, Lineage, MemberChange, MemberRecord, TxnResponse,
+    AuthError, Command, KeyRange, Lineage, MemberChange, MemberRecord, Rejoin, TxnResponse,
 };
-use crate::config::{Config, ConfigError};
+use crate::config::Config;
 use crate::consensus::types::{NodeId, SnapshotMark};
 use crate::consensus::{Core, KindRules, MemberKind};
 use crate::histogram::{Distribution, Histogram};
 use crate::limits::StoreLimits;
 use crate::meters::Meters;
 use crate::mvcc::{Cluster, Damage, Export, Members, Revision, Store, StoreError};
-use crate::node::Fatal;
 use crate::node::event::Event;
 use crate::node::event_loop::EventLoop;
 use crate::node::handle::{Handle, Shared};
@@ -31,11 +30,14 @@ use crate::node::membership::copies::Shortage;
 use crate::node::metrics::Metrics;
 use crate::node::storage::ballast::Ballast;
 use crate::node::storage::{applier, wal_writer};
+use crate::node::{BudgetedInbox, Fatal};
 use crate::peer::history::History;
 use crate::peer::{
-    AdvertisedState, ByteBudget, ConnectionSettings, LocalPeer, PeerCounters, Peers, Spawn,
+    AdvertisedState, ByteBudget, ConnectionSettings, LocalPeer, PeerCounters, PeerListener, Peers,
+    RejectReason, Spawn, Stake,
 };
 use crate::platform::{Disk, Platform};
+use crate::remedy::Remedy;
 use crate::wal::Wal;
 use crate::watch::{Hub, StreamId};
 
@@ -63,19 +65,23 @@ macro_rules! expose {
 expose! {
     AdvertisedStateInternals for AdvertisedState {
         fn of_kind(self: Self, kind: MemberKind) -> AdvertisedState;
+        fn note_write(self: &Self, index: u64);
     }
     BallastInternals for Ballast {
         fn reserve(self: &Arc<Self>, disk: &Arc<dyn Disk>) -> impl Future<Output = Result<bool, Fatal>> + Send;
     }
     ClusterInternals for Cluster {
         fn replay_changes(self: &Self, changes: &[MemberChange]) -> Members;
+        fn rejoin(self: &mut Self, rejoin: Rejoin);
     }
     CommandInternals for Command {
         fn is_auth(image: &[u8]) -> bool;
     }
     ConfigInternals for Config {
-        fn check_kind(self: &Self, own: u64, voters: &[u64]) -> Result<(), ConfigError>;
         fn founder_id(self: &Self, peer_urls: &[String]) -> u64;
+    }
+    CoreInternals for Core {
+        fn advance_election_timer(self: &mut Self, ticks: u32);
     }
     EventLoopInternals for EventLoop {
         fn new(
@@ -89,6 +95,9 @@ expose! {
         fn resume_markers(self: &mut Self, markers: Vec<Lineage>);
         fn run_boxed(self: Self, inbox: mpsc::Receiver<Event>) -> BoxFuture<'static, Result<(), Fatal>>
             = Box::pin(self.run(inbox));
+    }
+    FatalInternals for Fatal {
+        fn remedies(self: &Self) -> &'static [Remedy];
     }
     HandleInternals for Handle {
         fn new(shared: Arc<Shared>) -> Self;
@@ -121,6 +130,9 @@ expose! {
         fn receive_failures(self: &Self) -> u64;
         fn disconnects(self: &Self) -> u64;
     }
+    PeerListenerInternals for PeerListener<BudgetedInbox> {
+        fn show_stake(self: &Self, stake: Stake);
+    }
     PeersInternals for Peers {
         fn connect(
             own: LocalPeer,
@@ -131,6 +143,9 @@ expose! {
             spawn: Spawn
         ) -> Peers = Peers::greeting(own, platform, peers, settings, inbox, spawn);
         fn follow_members(self: &Self, members: &[MemberRecord]);
+    }
+    RejectReasonInternals for RejectReason {
+        fn known_incarnation(self: &Self, found: u64) -> u64;
     }
     RepairsInternals for Repairs {
         fn found(self: &Self, means: RepairMethod, since: Instant);

@@ -24,6 +24,7 @@ pub mod node;
 pub mod peer;
 pub mod platform;
 pub mod probe;
+pub mod remedy;
 pub mod transport;
 pub mod wal;
 pub mod watch;

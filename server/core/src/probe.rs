@@ -126,6 +126,7 @@ pub const NAMES: &[&str] = &[
     "read retried after EIO",
     "read round left by all its callers",
     "redb panicked on a damaged page",
+    "refused force is spent",
     "rejoin applied",
     "removed member answers before it ends",
     "removed member refused",

@@ -2,22 +2,20 @@
 
 use std::io::ErrorKind;
 
-use bytes::Bytes;
 use futures_util::future::{OptionFuture, join};
-use mettle_core::command::{Body, Command};
 use mettle_core::config::Config;
 use mettle_core::consensus::types::{Entry, Index};
 use mettle_core::identity::Identity;
 use mettle_core::mvcc::{AppliedMark, Store, StoreError};
 use mettle_core::node::Fatal;
-use mettle_core::node::integrity::markers_in;
+use mettle_core::node::integrity::{latest_write_in, markers_in};
 use mettle_core::node::storage::snapshot::{STATE_FILE, open_state};
 use mettle_core::peer::{History, Position};
 use mettle_core::platform::{Open, Platform};
 use mettle_core::wal::{self, Recovered, Wal};
 
-use super::startup::{Contents, Data, Part, Reading};
-use super::storage::{Opened, command_of, history, open_log, reconcile, report_recovered};
+use super::startup::{Contents, Data, Misfit, Part, Reading};
+use super::storage::{Opened, history, open_log, reconcile, report_recovered};
 use super::{kind_check, membership};
 
 #[derive(Default)]
@@ -52,14 +50,23 @@ pub(super) async fn examine(
     // Both are slow and independent, so open them concurrently.
     let (log, mut state) = join(OptionFuture::from(log), OptionFuture::from(state)).await;
     let (log, log_error) = split(log)?;
-    let recovered = log.as_ref().map(|it| &it.1);
-    if matches!(state, Some(Err(Fatal::Store(StoreError::OfArbiter))))
-        && let Some(recovered) = recovered
-        && kind_check::remove_unused_state(config, platform, identity, recovered).await?
-    {
-        state = None;
-    }
     let is_unread = has_log && log.is_none();
+    if let Some(Err(Fatal::Store(error @ (StoreError::OfArbiter | StoreError::OfDataMember)))) =
+        &state
+    {
+        let recovered = log.as_ref().map(|(_, recovered)| recovered).filter(|log| !log.is_fresh());
+        let mut contents =
+            Contents { misfit: Some(Misfit::DataStore), ..summarise(recovered, None) };
+        if is_unread {
+            contents.log = Part::Unreadable;
+        }
+        if matches!(error, StoreError::OfArbiter) {
+            let entries = recovered.map_or(&[][..], |log| &log.entries);
+            kind_check::examine_arbiter_store(config, platform, identity, entries, &mut contents)
+                .await;
+        }
+        return Ok(Found { contents, ..Found::default() });
+    }
     let starts = log.as_ref().is_some_and(|it| !it.1.is_fresh()) && reading == Reading::Together;
     if starts && state.is_none() {
         state = Some(open_state(platform, identity, limits).await);
@@ -105,7 +112,7 @@ impl Found {
         if applied < start {
             return Err(Fatal::StateBehindLog { applied, start });
         }
-        kind_check::check(store, &recovered.entries)?;
+        self.contents.was_data_member = kind_check::was_data_member(store, &recovered.entries);
         let stored = reconcile(recovered, store, &mut wal).await?;
         let commit = stored.hard_state.commit.max(applied);
         let history = history(
@@ -125,10 +132,17 @@ impl Found {
 /// Summarises each part by itself. The members stay unknown: with entries missing, they could include removed ones.
 fn summarise(log: Option<&Recovered>, store: Option<&Store>) -> Contents {
     let state = store.filter(|it| it.applied().index > 0).map(history_of);
-    let has_writes = has_writes(store, log.map_or(&[], |it| &it.entries));
+    let entries = log.map_or(&[][..], |log| &log.entries);
+    let has_writes = has_writes(store, entries);
+    let latest_write = latest_write(store, entries);
     let mut contents = Contents {
         state: state.clone().map_or(Part::Absent, Part::Read),
-        data: Data { history: state.unwrap_or_default(), has_writes, ..Data::default() },
+        data: Data {
+            history: state.unwrap_or_default(),
+            has_writes,
+            latest_write,
+            ..Data::default()
+        },
         ..Contents::default()
     };
     if let Some(Recovered { life, hard_state, snapshot, entries, .. }) = log {
@@ -152,16 +166,27 @@ pub(super) fn data(store: &Store, history: History, log: &[Entry], commit: Index
         members: members.known.into_values().collect(),
         removed: members.removed,
         has_writes,
+        latest_write: latest_write(Some(store), log),
     }
 }
 
 fn has_writes(store: Option<&Store>, log: &[Entry]) -> bool {
-    let is_write = |command: &Bytes| {
-        Command::decode(command)
-            .is_ok_and(|it| it.body.is_write() || matches!(it.body, Body::Auth(_)))
+    store.is_some_and(has_data) || latest_write_in(log).is_some()
+}
+
+fn has_data(store: &Store) -> bool {
+    store.has_data() || !store.leases().is_empty()
+}
+
+/// Returns an index after which neither the store nor the log has a client's write.
+pub(super) fn latest_write(store: Option<&Store>, log: &[Entry]) -> Index {
+    let applied = store.filter(|store| has_data(store)).map_or(0, |store| store.applied().index);
+    // The store does not say when it was written, but the log does for the entries that it still has.
+    let unlogged = match log.first().zip(log.last()) {
+        Some((first, last)) if last.index >= applied => applied.min(first.index - 1),
+        _ => applied,
     };
-    store.is_some_and(|it| it.has_data() || !it.leases().is_empty())
-        || log.iter().filter_map(command_of).any(is_write)
+    latest_write_in(log).unwrap_or(0).max(unlogged)
 }
 
 /// Builds the `History` of a store without its WAL.

@@ -14,7 +14,7 @@ use mettle_core::node::storage::snapshot::{STATE_FILE, ensure_durable, remove_if
 use mettle_core::platform::{Disk, Open, Platform, StateFile, Unreadable, blocking};
 use mettle_core::wal;
 
-use super::startup::{Files, Marker, Record};
+use super::startup::{Effect, Files, Marker, Record};
 use crate::{planted, probe};
 
 const RECORD_FILE: &str = "identity";
@@ -67,6 +67,20 @@ async fn other_owner(disk: &Arc<dyn Disk>, limits: StoreLimits) -> Result<Option
     Ok(blocking(disk, move || mvcc::salvage::owner(&file, limits)).await)
 }
 
+/// Carries out an effect that needs nothing but the directory.
+pub(super) async fn change(disk: &Arc<dyn Disk>, effect: &Effect) -> Result<(), Fatal> {
+    match effect {
+        Effect::Save(record) => save(disk, record).await,
+        Effect::SaveMembers(file) => {
+            file.write(&**disk).await.map_err(Fatal::io("write the members file"))
+        }
+        Effect::SetAside { slot, with_log } => set_aside(disk, *slot, *with_log).await,
+        Effect::RemoveState => remove(disk, STATE_FILE).await,
+        Effect::Erase => erase(disk).await,
+        _ => unreachable!("the driver carries out {effect:?}"),
+    }
+}
+
 /// Writes the record. The markers on disk never say more than the record, so a crash does not make it look out of date.
 pub(super) async fn save(disk: &Arc<dyn Disk>, record: &Record) -> Result<(), Fatal> {
     let (names, wanted) = (names_in(disk, "").await?, record.markers());
@@ -94,13 +108,9 @@ pub(super) async fn remove_log(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
     Ok(())
 }
 
-pub(super) async fn remove_state(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
-    remove(disk, STATE_FILE).await
-}
-
 /// Removes everything that identifies a member. The record goes last, so that an interrupted removal is repeated.
-pub(super) async fn erase(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
-    remove_state(disk).await?;
+async fn erase(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
+    remove(disk, STATE_FILE).await?;
     remove_log(disk).await?;
     let names = names_in(disk, "").await?;
     // A WAL that returned after a power loss would contradict the next record.
@@ -121,11 +131,7 @@ pub(super) async fn erase(disk: &Arc<dyn Disk>) -> Result<(), Fatal> {
 }
 
 /// Moves the WAL if `with_log`, and then the state file, into a subdirectory of `set-aside/`, which is never deleted.
-pub(super) async fn set_aside(
-    disk: &Arc<dyn Disk>,
-    mut slot: u8,
-    with_log: bool,
-) -> Result<(), Fatal> {
+async fn set_aside(disk: &Arc<dyn Disk>, mut slot: u8, with_log: bool) -> Result<(), Fatal> {
     let failed = || Fatal::io("set the member's data aside");
     let paths = if with_log { log_paths(disk).await? } else { Vec::new() };
     if paths.is_empty() && !names_in(disk, "").await?.iter().any(|it| it == STATE_FILE) {

@@ -10,7 +10,9 @@ use std::time::{Duration, Instant};
 use mettle_core::config::Config;
 use mettle_core::consensus::types::{HardState, Index, SafetyViolation};
 use mettle_core::identity::{BootId, Identity};
-use mettle_core::internal::{ConfigInternals as _, HandleInternals as _, RepairsInternals as _};
+use mettle_core::internal::{
+    HandleInternals as _, PeerListenerInternals as _, RepairsInternals as _,
+};
 use mettle_core::mvcc::Store;
 use mettle_core::node::integrity::repair_stats::RepairMethod;
 use mettle_core::node::membership::initial_members::founders;
@@ -21,11 +23,9 @@ use mettle_core::node::wait_reasons::{Reminder, Wait};
 use mettle_core::node::{Fatal, Handle, Loss};
 use mettle_core::peer::{self, Position};
 use mettle_core::platform::{Platform, blocking};
-use mettle_core::wal::{self, WalError};
 use tokio::sync::Notify;
 
 use super::listeners::PeerPort;
-use super::membership;
 use super::startup::{
     Boot, ClusterView, Data, Effect, Event, Exit, Failure, Flags, Part, Reading, Startup,
     StateFault,
@@ -87,6 +87,7 @@ pub(super) fn flags(config: &Config, random: u64) -> Flags {
         founders: founders(config),
         joins: config.joins,
         forces: config.stands_alone,
+        kind: config.kind(),
         dial_period: if listens {
             peer::dial_period(config.election_timeout)
         } else {
@@ -128,9 +129,10 @@ impl Driver {
         while !matches!(self.effects.back(), Some(Effect::Exit(_))) {
             match self.effects.pop_front().expect("a step ends with an effect that yields an event")
             {
-                Effect::Serve(view) => {
+                ref effect @ Effect::Serve(ref view) => {
+                    report(effect.name());
                     let opened = self.opened.take().expect("the member has booted");
-                    return Ok(Outcome::Serve(view, Box::new(opened)));
+                    return Ok(Outcome::Serve(view.clone(), Box::new(opened)));
                 }
                 Effect::Halt(reason) => {
                     self.close().await;
@@ -164,27 +166,20 @@ impl Driver {
             }
         }
         self.close().await;
-        let error = self.error.take().unwrap_or(Fatal::LogLost);
-        match exit {
-            Exit::Fail => error,
-            Exit::Restart => Fatal::StartsAnew(Box::new(error)),
-            Exit::BeyondHelp => Fatal::BeyondHelp(Box::new(error)),
-            Exit::Wiped(peer, life) => Fatal::StartsAnew(Box::new(Fatal::DiskLost { peer, life })),
-            Exit::StateLost(start) => Fatal::StateLost { start },
-            Exit::BadFlags => self.host.config.identity().map_or_else(Fatal::from, |_| error),
-            Exit::NotAMember => {
-                Fatal::NotAMember { urls: self.host.config.own_peer_urls().join(",") }
-            }
-            Exit::WrongMachine { expected, found } => {
-                WalError::WrongIdentity { path: wal::DIR.to_owned(), expected, found }.into()
-            }
-            Exit::Removed(by) => Fatal::Removed { by },
-            Exit::NotForced(why) => Fatal::NotForced(why),
-            Exit::Contradicted(by) => Fatal::StartsAnew(Box::new(Fatal::Superseded { by })),
-        }
+        let config = &self.host.config;
+        let bad_flags = config.identity().err().filter(|_| exit == Exit::BadFlags);
+        let cause = bad_flags.map(Fatal::from).or(self.error.take()).unwrap_or(Fatal::LogLost);
+        exit.into_fatal(cause, &config.own_peer_urls())
     }
 
     async fn perform(&mut self, effect: Effect) -> Result<Option<Event>, Fatal> {
+        let name = effect.name();
+        let event = self.carry_out(effect).await?;
+        report(name);
+        Ok(event)
+    }
+
+    async fn carry_out(&mut self, effect: Effect) -> Result<Option<Event>, Fatal> {
         if effect.replaces_files() {
             self.close().await;
         }
@@ -210,22 +205,14 @@ impl Driver {
     async fn apply(&mut self, effect: Effect) -> Result<(), Fatal> {
         let Platform { disk, clock, .. } = &self.host.platform;
         match effect {
-            Effect::Save(record) => data_dir::save(disk, &record).await?,
-            Effect::SaveMembers(file) => {
-                file.write(&**disk).await.map_err(Fatal::io("write the members file"))?;
-            }
-            Effect::SetAside { slot, with_log } => {
-                data_dir::set_aside(disk, slot, with_log).await?;
-            }
-            Effect::RemoveState => data_dir::remove_state(disk).await?,
             Effect::InstallState => {
                 snapshot::put_in_place(disk).await?;
                 probe!("member installs a peer's state");
             }
             Effect::BeginLog(boot, start) => self.begin_log(boot, start).await?,
-            Effect::Erase => data_dir::erase(disk).await?,
-            Effect::Show(identity, report) => {
+            Effect::Show(identity, report, stake) => {
                 let met = known_peers_file::read(&**disk, identity).await;
+                self.host.port.show_stake(stake);
                 self.host.port.show(identity, report, met);
             }
             Effect::Wait(reason) => self.explain(&reason),
@@ -237,7 +224,7 @@ impl Driver {
                 }
                 self.host.metrics.repairs.found(method, self.began);
             }
-            _ => unreachable!("the callers handle the other effects"),
+            effect => data_dir::change(disk, &effect).await?,
         }
         Ok(())
     }
@@ -283,12 +270,9 @@ impl Driver {
     }
 
     async fn boot(&mut self, how: Boot, view: &ClusterView) -> Result<BootId, Fatal> {
-        let ClusterView { identity, founders, members } = view;
+        let ClusterView { identity, founders, .. } = view;
         self.set_identity(*identity);
-        let cluster = self.opened.as_ref().map(|it| it.store.cluster()).unwrap_or_default();
-        let voters = membership::voters(&cluster, identity.member_id, members);
-        self.host.config.check_kind(identity.member_id, &voters)?;
-        if how == Boot::First {
+        if matches!(how, Boot::First { .. }) {
             self.close().await;
             let Host { config, platform, .. } = &self.host;
             self.opened = Some(Opened::create(config, platform, *identity).await?);
@@ -320,6 +304,13 @@ impl Driver {
         let history = handle.shared().register.own().report().history.clone();
         (store.applied().index >= history.last.index.min(*last_index))
             .then(|| contents::data(&store, history, &[], 0))
+    }
+}
+
+/// Tells the simulator that an effect is complete, so that it can crash the member there.
+fn report(effect: Option<&'static str>) {
+    if let Some(what) = effect {
+        fact(Fact::Other { what, number: 0 });
     }
 }
 

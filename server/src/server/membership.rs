@@ -1,9 +1,9 @@
 //! Derives the cluster's members from the store and the WAL.
 
 use mettle_core::command::{Command, MemberChange, MemberChangeKind, MemberRecord, ProposalId};
-use mettle_core::consensus::types::{Entry, Index, NodeId, Payload};
+use mettle_core::consensus::types::{Entry, Index, Payload};
 use mettle_core::internal::ClusterInternals as _;
-use mettle_core::mvcc::{Cluster, Members, Store};
+use mettle_core::mvcc::{Members, Store};
 
 /// Returns the current and the removed members, after the changes in `log` that `store` has not applied. Both are
 /// empty if the membership has never changed.
@@ -17,14 +17,6 @@ pub(super) fn members(store: &Store, log: &[Entry], commit: Index) -> Members {
 /// Returns the members before the first change in `log`.
 pub(super) fn before_changes(log: &[Entry]) -> Vec<MemberRecord> {
     log.iter().find_map(change_in).map(|change| change.founders).unwrap_or_default()
-}
-
-/// Returns the voters in the store, or those among `listed` if the store does not name this member yet.
-pub(super) fn voters(cluster: &Cluster, own: NodeId, listed: &[MemberRecord]) -> Vec<NodeId> {
-    if cluster.membership.everyone().contains(&own) {
-        return cluster.membership.voters.clone();
-    }
-    listed.iter().filter(|member| !member.is_learner).map(|member| member.id).collect()
 }
 
 fn change_in(entry: &Entry) -> Option<MemberChange> {
@@ -60,6 +52,8 @@ fn pending_changes(
 #[cfg(test)]
 mod tests {
     use mettle_core::command::{Body, Header};
+    use mettle_core::consensus::types::NodeId;
+    use mettle_core::mvcc::Cluster;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use mettle_core::apply::apply_batch;
 use mettle_core::auth::Caller;
 use mettle_core::command::{Body, Command, MemberRecord, ProposalId};
-use mettle_core::config::Config;
+use mettle_core::config::{Config, ConfigError};
 use mettle_core::consensus::OriginSource;
 use mettle_core::consensus::types::{AppendBatch, AppendToken, Entry, HardState, Payload};
 use mettle_core::identity::{BootId, Identity};
@@ -63,6 +63,10 @@ pub async fn restore_as(
     chunks: mpsc::Receiver<Bytes>,
 ) -> Result<bool, Fatal> {
     let Origin { identity, founders, term: last_term, pending } = origin;
+    // No flags could start that directory.
+    if founders.len() == 1 && !config.kind().rules().is_copy {
+        return Err(ConfigError::ArbiterAlone.into());
+    }
     let disk = &platform.disk;
     disk.lock().await.map_err(Fatal::io("lock the data directory"))?;
     let has_log =

@@ -7,6 +7,9 @@ mod blank;
 mod conflict;
 mod effect;
 mod event;
+mod force;
+mod kind;
+mod listing;
 #[cfg(test)]
 #[cfg(not(madsim))]
 mod model;
@@ -27,7 +30,7 @@ use mettle_core::node::wait_reasons::Wait;
 
 pub(super) use self::effect::{Boot, ClusterView, Contact, Effect, Exit, Reading};
 pub(super) use self::event::{
-    Contents, Data, Event, Failure, Files, Flags, Part, Reply, Round, Snapshot,
+    Contents, Data, Event, Failure, Files, Flags, Misfit, Part, Reply, Round, Snapshot,
 };
 use self::peers::Peers;
 pub(super) use self::record::{Marker, Phase, Record, StateFault};
@@ -126,10 +129,12 @@ impl Startup {
 
     fn on_opened(&mut self, contents: Contents) {
         self.contents = contents;
-        if !self.has_markers()
-            && self.contents.log.is_read()
-            && self.contents.boot != self.record.boot
-        {
+        if self.stops_for_kind() {
+            return;
+        }
+        let BootId { incarnation, boot } = self.contents.boot;
+        let is_later = incarnation != self.record.boot.incarnation || boot > self.record.boot.boot;
+        if !self.has_markers() && self.contents.log.is_read() && is_later {
             // An earlier release has run here. It changed the markers, but not the record.
             self.record =
                 Record { boot: self.contents.boot, ..Record::import(&self.files, &self.flags) };
@@ -180,6 +185,7 @@ impl Startup {
         self.report_other_clusters(&round.callers);
         let keeps_replies = self.record.phase == Phase::Blank;
         self.peers.note(round, keeps_replies, self.flags.election_timeout);
+        self.note_objection();
         if self.running.is_some() {
             self.watch_callers(is_current);
         } else if matches!(self.record.phase, Phase::Blank | Phase::Erasing)
@@ -295,6 +301,10 @@ impl Startup {
             let read = self.contents.log.is_read().then_some(self.contents.boot);
             self.record.boot = self.running.or(read).unwrap_or(self.record.boot);
         }
+        self.write_record();
+    }
+
+    fn write_record(&mut self) {
         if self.files.record.as_ref() != Some(&self.record) || !self.has_markers() {
             self.files.record = Some(self.record.clone());
             self.files.markers = self.record.markers();
@@ -330,6 +340,14 @@ impl Startup {
     }
 
     fn boot(&mut self, how: Boot) {
+        if let Some(exit) = self.wrong_place_for_kind() {
+            return self.exit(exit);
+        }
+        // Otherwise a crash and a lost marker would make this boot look like that of an earlier release.
+        if matches!(how, Boot::Again | Boot::Resume { .. }) && !self.record.markers().is_empty() {
+            self.record.boot = how.after(self.contents.boot);
+            self.write_record();
+        }
         self.emit([Effect::Boot(how, self.view())]);
     }
 
@@ -382,10 +400,5 @@ impl Startup {
 
     fn is_alone(&self) -> bool {
         self.voters().eq([self.id()])
-    }
-
-    /// Returns whether `--force-new-cluster` is set and has not been applied yet.
-    fn is_forcing(&self) -> bool {
-        self.flags.forces && !self.record.is_forced
     }
 }

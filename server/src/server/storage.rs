@@ -1,5 +1,7 @@
 //! Opens the WAL and the store, and checks that they are consistent with each other.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use mettle_core::command::{
     Body, Command, Header, Lineage, MemberChange, MemberChangeKind, MemberRecord, ProposalId,
@@ -12,7 +14,7 @@ use mettle_core::consensus::types::{
 use mettle_core::consensus::{self, Core};
 use mettle_core::identity::{BootId, Identity};
 use mettle_core::internal::{
-    AdvertisedStateInternals as _, CommandInternals as _, LineageInternals as _,
+    AdvertisedStateInternals as _, CommandInternals as _, CoreInternals as _, LineageInternals as _,
 };
 use mettle_core::mvcc::Store;
 use mettle_core::node::handle::PolicyAge;
@@ -26,6 +28,7 @@ use mettle_core::peer::{
 use mettle_core::platform::Platform;
 use mettle_core::wal::{self, Recovered, Wal};
 
+use super::contents::latest_write;
 use super::startup::Boot;
 use crate::planted;
 use crate::probe::{self, Fact};
@@ -39,6 +42,8 @@ pub(super) struct Opened {
     boot: BootId,
     /// If the member resumes from an old copy, the newest log position among all voters. It votes for no older log.
     vote_floor: Option<Position>,
+    /// For how long a first start was put off.
+    delay: Duration,
 }
 
 /// The WAL and the store, ready for this process to use, with the Raft core built from them.
@@ -70,7 +75,7 @@ impl Opened {
     }
 
     pub(super) fn new(wal: Wal, store: Store, stored: Stored, boot: BootId) -> Opened {
-        Opened { wal, store, stored, boot, vote_floor: None }
+        Opened { wal, store, stored, boot, vote_floor: None, delay: Duration::ZERO }
     }
 
     /// Durably records the member's next boot in the WAL.
@@ -81,17 +86,18 @@ impl Opened {
         platform: &Platform,
     ) -> Result<BootId, Fatal> {
         self.assume(founders);
-        match how {
-            Boot::First | Boot::Again => {}
-            Boot::Force(members) => self.force(members, platform.entropy.next_u64()).await?,
-            Boot::Resume { floor, term, disks_lost } => {
-                self.resume(floor, term, disks_lost).await?;
+        match how.clone() {
+            Boot::First { delay } => self.delay = delay,
+            Boot::Again => {}
+            Boot::Force { former, own } => {
+                self.force(former, own, platform.entropy.next_u64()).await?;
             }
+            Boot::Resume { floor, term, .. } => self.resume(floor, term).await?,
         }
         self.boot = match self.boot.incarnation {
             // Incarnation 0 is reserved to mean "none".
             0 => BootId { incarnation: platform.entropy.next_u64().max(1), boot: 1 },
-            _ => BootId { boot: self.boot.boot + 1, ..self.boot },
+            _ => how.after(self.boot),
         };
         self.wal.begin_life(self.boot).await?;
         Ok(self.boot)
@@ -107,11 +113,15 @@ impl Opened {
 
     /// Applies `--force-new-cluster`: starts a new term whose entries remove all other members. All existing entries
     /// become committed, since their clients may have received an acknowledgment.
-    async fn force(&mut self, members: Vec<MemberRecord>, nonce: u64) -> Result<(), Fatal> {
-        let own = self.store.identity().member_id;
-        let record = members.iter().find(|it| it.id == own && members.len() > 1).cloned();
-        let change = record.map(|record| {
-            let kind = MemberChangeKind::Alone(MemberRecord { is_learner: false, ..record });
+    async fn force(
+        &mut self,
+        members: Vec<MemberRecord>,
+        record: MemberRecord,
+        nonce: u64,
+    ) -> Result<(), Fatal> {
+        let own = record.id;
+        let change = (members.len() > 1).then(|| {
+            let kind = MemberChangeKind::Alone(record);
             MemberChange { kind, founders: members, is_strict: false, learners_max: 0 }
         });
         let (term, index) = (self.stored.hard_state.term + 1, self.last_index() + 1);
@@ -134,16 +144,14 @@ impl Opened {
     }
 
     /// Lets a member with an old copy of its data take part again, as if the cluster had readmitted it. `term` is the
-    /// highest term among the peers, and `disks_lost` the highest rejoin count that they know for this member.
-    async fn resume(&mut self, floor: Position, term: u64, disks_lost: u64) -> Result<(), Fatal> {
+    /// highest term among the peers.
+    async fn resume(&mut self, floor: Position, term: u64) -> Result<(), Fatal> {
         crate::probe!("member resumes from an old data directory");
         tracing::warn!(
             index = floor.index,
             "no quorum has intact data: resuming from an old copy to elect the voter with the newest log"
         );
         let own = self.store.identity().member_id;
-        // Raise the rejoin count by two: a rejoin request that is still in flight may take the next value.
-        self.boot.boot = (self.boot.disks_lost().max(disks_lost) + 2) << 32;
         self.vote_floor = Some(floor);
         // Move to a new term, because the member may have voted in any term so far.
         let HardState { term: stored, commit, .. } = self.stored.hard_state;
@@ -174,6 +182,7 @@ impl Opened {
         let (term, members) = (self.stored.hard_state.term, members.to_vec());
         let report = Report { term, history: self.history(), members, ..Report::default() };
         let shown = AdvertisedState::new(random, report, self.vote_floor).of_kind(kind);
+        shown.note_write(latest_write(Some(&self.store), &self.stored.entries));
         let register = PeerRegistry::new(KnownPeers::new(met)).showing(shown);
         register.note_proposals(self.store.latest_proposals());
         let cluster = self.store.cluster();
@@ -195,16 +204,18 @@ impl Opened {
     }
 
     /// Creates the Raft core, after [`Opened::boot`].
-    pub(super) fn into_storage(self, core: consensus::types::Config) -> Storage {
+    pub(super) fn into_storage(self, core: consensus::types::Config, tick: Duration) -> Storage {
         let last_index = self.last_index();
-        let Opened { wal, store, stored, boot: life, .. } = self;
+        let Opened { wal, store, stored, boot: life, delay, .. } = self;
         let markers = markers_in(&stored.entries).collect();
         let mut commands = stored.entries.iter().filter_map(command_of);
         let policy_age = PolicyAge::new(commands.any(|command| Command::is_auth(command)));
         let beginning = BootState { life, term: stored.hard_state.term, last_index };
         sim_report::opened(&store, &stored);
         tracing::info!(%life, term = beginning.term, last_index, "opened storage: starting Raft");
-        Storage { wal, store, core: Core::new(core, stored), beginning, markers, policy_age }
+        let mut core = Core::new(core, stored);
+        core.advance_election_timer(delay.div_duration_f64(tick).round() as u32);
+        Storage { wal, store, core, beginning, markers, policy_age }
     }
 }
 

@@ -98,7 +98,7 @@ pub static SWAP_SERVER: Declaration = Declaration {
 pub static RECOVERY_DRILL: Declaration = Declaration {
     name: "recovery_drill",
     family: Family::Maintenance,
-    about: "After the run, takes a cluster on spare machines through random incidents and the manual's remedies. Each \
+    about: "After the run, takes a cluster on spare machines through random incidents, crashes and printed remedies. Each \
             member must serve, wait or be refused exactly as the manual says. `steps` lists the incidents, instead \
             of drawing them. The target has no effect.",
     effect: "the drill ran",
@@ -114,6 +114,9 @@ pub static RECOVERY_DRILL: Declaration = Declaration {
         "roll_back",
         "misplace",
         "outlive",
+        "force_by_mistake",
+        "force_all",
+        "reuse",
     ],
     targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
     impact: FaultImpact::Nothing,

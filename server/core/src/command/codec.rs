@@ -23,6 +23,8 @@ pub(super) const PREFIX: usize = 5;
 const MEMBER: u8 = 12;
 /// The postcard tag of [`Body::Auth`].
 const AUTH: u8 = 14;
+/// The postcard tags of the commands with which a client changes keys, leases, users or roles.
+const WRITES: [u8; 7] = [0, 1, 2, 3, 7, 8, AUTH];
 /// A first byte at or above this value indicates a version 1 command.
 const UNVERSIONED: u8 = 0x80;
 
@@ -101,6 +103,12 @@ impl Command {
     pub(crate) fn is_auth(image: &[u8]) -> bool {
         let parts = postcard::take_from_bytes::<Header>(image.get(PREFIX..).unwrap_or_default());
         parts.is_ok_and(|(_, body)| body.first() == Some(&AUTH))
+    }
+
+    /// Returns whether an encoded command is a client's write, without decoding its body.
+    pub(crate) fn is_client_write(image: &[u8]) -> bool {
+        let parts = postcard::take_from_bytes::<Header>(image.get(PREFIX..).unwrap_or_default());
+        parts.is_ok_and(|(_, body)| body.first().is_some_and(|tag| WRITES.contains(tag)))
     }
 
     /// Verifies the checksum of an encoded command of version 2 or later.

@@ -16,10 +16,15 @@ use crate::identity::BootId;
 #[track_caller]
 fn pinned<T>(value: T, bytes: &[u8])
 where
-    T: serde::Serialize + serde::de::DeserializeOwned + PartialEq + std::fmt::Debug,
+    T: serde::Serialize + serde::de::DeserializeOwned + PartialEq + std::fmt::Debug + 'static,
 {
     assert_eq!(postcard::to_stdvec(&value).unwrap(), bytes, "{value:?}");
     assert_eq!(postcard::from_bytes::<T>(bytes).unwrap(), value);
+    if let Some(body) = (&value as &dyn std::any::Any).downcast_ref::<Body>() {
+        let command = Command { header: Header::of(ProposalId::default()), body: body.clone() };
+        let is_write = body.is_write() || matches!(body, Body::Auth(_));
+        assert_eq!(Command::is_client_write(&command.encode()), is_write, "{body:?}");
+    }
 }
 
 fn range() -> KeyRange {

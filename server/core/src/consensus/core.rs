@@ -167,6 +167,11 @@ impl Core {
         core
     }
 
+    /// Counts time that passed before this core was created towards its first election.
+    pub(crate) fn advance_election_timer(&mut self, ticks: u32) {
+        self.election_elapsed_ticks = ticks.min(self.config.election_timeout_ticks - 1);
+    }
+
     /// Advances the logical clock by one tick, which drives elections, heartbeats and stall detection.
     pub fn tick(&mut self) {
         talk(|| RaftEvent::Tick(self.own()));

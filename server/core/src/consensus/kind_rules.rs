@@ -12,7 +12,7 @@ pub struct KindRules {
     /// Membership: whether it may be a voter.
     pub may_vote: bool,
     /// Membership: whether it counts as a copy of the keys when it votes, and so may take over as the leader.
-    pub(crate) is_copy: bool,
+    pub is_copy: bool,
     /// Fork detection: all kinds compare lineages, which start with this origin.
     pub origin: OriginSource,
     /// Corruption checks: whether it compares state digests.
@@ -21,10 +21,6 @@ pub struct KindRules {
     pub supplies_state: bool,
     /// Why it refuses `--force-new-cluster`, if it does.
     pub force_refusal: Option<&'static str>,
-    /// Wait reasons: what the operator can do if the quorum is lost for good.
-    pub(crate) lost_quorum_remedy: &'static str,
-    /// Wait reasons: how the operator can keep this member's side of a fork.
-    pub(crate) fork_remedy: &'static str,
     /// Health: whether it serves keys, leases and watches.
     pub serves_keys: bool,
     /// Health: whether it is ready while it is a learner.
@@ -47,8 +43,6 @@ const DATA: KindRules = KindRules {
     compares_digests: true,
     supplies_state: true,
     force_refusal: None,
-    lost_quorum_remedy: "start the one with the newest data once with --force-new-cluster",
-    fork_remedy: "stop them and use --force-new-cluster here",
     serves_keys: true,
     is_ready_as_learner: false,
 };
@@ -60,8 +54,6 @@ const ARBITER: KindRules = KindRules {
     compares_digests: false,
     supplies_state: false,
     force_refusal: Some("an arbiter stores no keys: use --force-new-cluster on a data member"),
-    lost_quorum_remedy: "start the data member with the newest data once with --force-new-cluster",
-    fork_remedy: "stop them; either way it takes a data member with this history, since an arbiter has no keys",
     serves_keys: false,
     is_ready_as_learner: false,
 };
@@ -75,8 +67,6 @@ const READ_REPLICA: KindRules = KindRules {
     force_refusal: Some(
         "--force-new-cluster makes this member a voter: remove --read-replica, for later starts too",
     ),
-    lost_quorum_remedy: "start the one with the newest data once with --force-new-cluster and without --read-replica",
-    fork_remedy: "stop them and replace --read-replica by --force-new-cluster here",
     serves_keys: true,
     is_ready_as_learner: true,
 };

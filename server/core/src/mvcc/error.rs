@@ -8,6 +8,7 @@ use crate::command::Rejected;
 use crate::identity::Identity;
 use crate::planted;
 use crate::platform::Unreadable;
+use crate::remedy::{Advice, WAS_ARBITER, WAS_DATA_MEMBER};
 
 /// An internal store error. These are never returned to clients.
 #[derive(Debug, thiserror::Error)]
@@ -33,14 +34,14 @@ pub enum StoreError {
     },
     /// The file is an arbiter's, but the keys are needed.
     #[error(
-        "the state file belongs to an arbiter, which stores no keys: start this member with --arbiter, and take \
-         snapshots from a data member"
+        "the state file belongs to an arbiter, which stores no keys, so take snapshots from a data member{}",
+        Advice(WAS_ARBITER)
     )]
     OfArbiter,
     /// The file or the member id is a data member's, but this process is an arbiter.
     #[error(
-        "--arbiter is set, but the state file belongs to a data member, or the cluster knows this member as one: \
-         start without the flag. To change the role, remove the member and add a new one with an empty data directory"
+        "--arbiter is set, but the state file belongs to a data member, or the cluster knows this member as one{}",
+        Advice(WAS_DATA_MEMBER)
     )]
     OfDataMember,
     /// The snapshot comes from another cluster.

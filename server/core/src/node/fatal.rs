@@ -4,6 +4,11 @@ use crate::consensus::types::SafetyViolation;
 use crate::identity::BootId;
 use crate::mvcc::StoreError;
 use crate::platform::Unreadable;
+use crate::remedy::{
+    ADD_MEMBER, Advice, CORRECT_FLAGS, DROP_ARBITER, DROP_FORCE, FORCE_NEWEST, ForceRefusal,
+    JOIN_REPLACEMENT, MOUNT_WAL, RESTORE, REUSE_MACHINE, Remedy, START_PEERS, WAS_ARBITER,
+    WAS_DATA_MEMBER, WRONG_MACHINE,
+};
 use crate::wal::{self, WalError};
 
 /// An error that stops the member.
@@ -94,18 +99,15 @@ pub enum Fatal {
     #[error(
         "the member has been permanently removed from the cluster, according to member {by:x}. Keep this data \
          directory until the cluster serves all your data: after --force-new-cluster it may hold writes that the \
-         cluster lacks, which `mettled snapshot save` can read on a data member. To reuse this machine, move the \
-         directory away, add a new member, and start it with --initial-cluster-state existing"
+         cluster lacks, which `mettled snapshot save` can read on a data member{}",
+        Advice(self.remedies())
     )]
     Removed {
         /// The member that reported the removal.
         by: u64,
     },
     /// No member of the running cluster has this member's peer URLs.
-    #[error(
-        "the cluster has no member at {urls}: run `etcdctl member add` first, or start a new cluster with \
-         --initial-cluster-state new"
-    )]
+    #[error("the cluster has no member at {urls}{}", Advice(self.remedies()))]
     NotAMember {
         /// This member's peer URLs.
         urls: String,
@@ -124,7 +126,7 @@ pub enum Fatal {
         by: u64,
     },
     /// `--force-new-cluster` cannot be applied, for the given reason.
-    #[error("cannot apply --force-new-cluster: {0}")]
+    #[error("cannot apply --force-new-cluster: {0}{advice}", advice = Advice(self.remedies()))]
     NotForced(&'static str),
     /// This member's state digest differs from the one that a quorum agrees on.
     #[error("state digest at index {index} differs from the quorum's")]
@@ -135,8 +137,8 @@ pub enum Fatal {
     /// The store is corrupt and can be rebuilt neither from the WAL nor from a peer.
     #[error(
         "the state file is damaged, the WAL starts after index {start}, and there is no other member to copy the \
-         state from: start a peer if there is one, restore a backup, or save the intact data with \
-         `mettled snapshot save --salvage`"
+         state from{}",
+        Advice(self.remedies())
     )]
     StateLost {
         /// The index after which the WAL starts.
@@ -147,8 +149,8 @@ pub enum Fatal {
     LogLost,
     /// The WAL is lost, and the other members cannot form a quorum to readmit this one.
     #[error(
-        "{0}; the other members have no quorum without this one, so they cannot readmit it: restore the original \
-         files, or save the intact data with `mettled snapshot save --salvage` on a data member"
+        "{0}; the other members have no quorum without this one, so they cannot readmit it{advice}",
+        advice = Advice(self.remedies())
     )]
     BeyondHelp(Box<Fatal>),
     /// An error that is handled by restarting: the next boot repairs, rejoins or waits.
@@ -177,6 +179,24 @@ impl Fatal {
     pub fn io(what: impl Into<String>) -> impl FnOnce(std::io::Error) -> Fatal {
         let what = what.into();
         move |source| Fatal::Io { what, source }
+    }
+
+    /// Returns the alternatives that the message offers to an operator.
+    pub(crate) fn remedies(&self) -> &'static [Remedy] {
+        match self {
+            Fatal::Removed { .. } => &[REUSE_MACHINE, RESTORE],
+            Fatal::NotAMember { .. } => &[CORRECT_FLAGS, ADD_MEMBER, JOIN_REPLACEMENT, RESTORE],
+            Fatal::NotForced(reason) => ForceRefusal::remedies(reason),
+            Fatal::StateLost { .. } => {
+                &[START_PEERS, DROP_FORCE, FORCE_NEWEST, RESTORE, REUSE_MACHINE]
+            }
+            Fatal::BeyondHelp(_) => &[MOUNT_WAL, FORCE_NEWEST, RESTORE, REUSE_MACHINE],
+            Fatal::Wal(WalError::WrongIdentity { .. }) => WRONG_MACHINE,
+            Fatal::Config(crate::config::ConfigError::ArbiterAlone) => &[DROP_ARBITER],
+            Fatal::Store(StoreError::OfArbiter) => WAS_ARBITER,
+            Fatal::Store(StoreError::OfDataMember) => WAS_DATA_MEMBER,
+            _ => &[],
+        }
     }
 
     /// Returns whether the data on disk cannot be trusted, so that a plain restart would not help.

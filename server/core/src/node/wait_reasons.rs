@@ -4,7 +4,12 @@ use std::time::{Duration, Instant};
 
 use crate::consensus::types::{MemberKind, NodeId};
 use crate::log::log;
-use crate::probe::{Fact, fact};
+use crate::probe::{self, Fact, fact};
+use crate::remedy::{
+    ADD_MEMBER, Advice, CORRECT_FLAGS, EMPTY_SET_ASIDE, FORCE_NEWEST, FORCE_OWN, FORCE_THEIRS,
+    JOIN_REPLACEMENT, JOIN_THEIRS, MOUNT_WAL, RESTORE, RESTORE_OWN, Remedy, START_PEERS,
+    USE_EXISTING,
+};
 
 /// Interval at which a waiting member repeats its message.
 pub const REMIND_AFTER: Duration = Duration::from_secs(10);
@@ -12,63 +17,62 @@ pub const REMIND_AFTER: Duration = Duration::from_secs(10);
 /// Why a member is not serving yet.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Wait {
-    #[error(
-        "waiting for a leader; unreachable voters: {silent:x?}. Start them, or repair the network"
-    )]
+    #[error("waiting for a leader; unreachable voters: {silent:x?}")]
     Leader { silent: Vec<NodeId> },
+    /// `listed` has the peer URLs in the lists that peers have sent.
+    #[error("waiting to reach the cluster to join: {}", unlisted(listed))]
+    Cluster { listed: Vec<String> },
     #[error(
-        "waiting to reach the cluster to join: no reachable peer lists this member. Start the members in \
-         --initial-cluster, or correct that flag. If this member was never added, run `etcdctl member add` once the \
-         cluster has a leader"
-    )]
-    Cluster,
-    #[error(
-        "waiting for a member list: the stored ids do not match the flags, and no reachable peer lists this member. \
-         Restart with the original --initial-cluster and --initial-cluster-token, or start the other members"
+        "waiting for a member list: the stored ids do not match the flags, and no reachable peer lists this member"
     )]
     IdMismatch,
     #[error(
-        "the WAL is empty: waiting for more members before the first start; unreachable voters: {silent:x?}. Start \
-         them with the same --initial-cluster and token"
+        "the WAL is empty: waiting for more members with the same --initial-cluster and token before the first start; \
+         unreachable voters: {silent:x?}"
     )]
     Witnesses { silent: Vec<NodeId> },
     #[error(
         "the WAL is empty, and the reachable members cannot rule out that this member has run before and lost its \
-         disk; unreachable voters: {silent:x?}. Start one of them"
+         disk; unreachable voters: {silent:x?}"
     )]
     Joining { silent: Vec<NodeId> },
     #[error(
-        "the WAL is lost: waiting for a quorum of the other members; unreachable voters: {silent:x?}. Start them, or \
-         mount the WAL's disk and restart"
+        "the WAL is lost, and so is the state: waiting for a quorum of the other members; unreachable voters: {silent:x?}"
+    )]
+    Wiped { silent: Vec<NodeId> },
+    #[error(
+        "the WAL is lost: waiting for a quorum of the other members; unreachable voters: {silent:x?}"
     )]
     Log { silent: Vec<NodeId> },
     #[error(
         "the data directory is an older copy: waiting for a quorum of the other members, or for all voters; \
-         unreachable voters: {silent:x?}. Start them"
+         unreachable voters: {silent:x?}"
     )]
     OldCopy { silent: Vec<NodeId> },
-    #[error("the state file is damaged: waiting for a data member to send its own. Start one")]
+    #[error("the state file is damaged: waiting for a data member to send its own")]
     State,
     #[error(
         "the cluster history of members {peers:x?} has diverged from this member's, so it cannot form a quorum. Its \
-         data directory may hold the only copy of some writes. To join their history, move this directory away and \
-         restart"
+         data directory may hold the only copy of some writes"
     )]
-    Forked { peers: Vec<NodeId> },
+    Forked { peers: Vec<NodeId>, has_state: bool },
     #[error(
         "waiting for an operator: this member is the only voter in its own list, but {} has another history under the \
-         same cluster id. Each side may hold writes that the other lacks, so the data directory is kept as it is. To keep \
-         the other members' history, move this directory away and restart; if they have no quorum without this member, \
-         start one of them with --force-new-cluster instead. To keep this one, stop the other members and start this \
-         member with --force-new-cluster (once without the flag first, if it is already set)",
+         same cluster id. Each side may hold writes that the other lacks, so the data directory is kept as it is",
         member(*.peer)
     )]
-    Conflict { peer: NodeId },
+    Conflict { peer: NodeId, has_state: bool },
     #[error(
-        "waiting for an operator: a repair must set this member's data aside, but set-aside/ is full. Move its \
-         subdirectories out of the data directory"
+        "waiting for an operator: a repair must set this member's data aside, but set-aside/ is full"
     )]
     SetAsideFull,
+}
+
+fn unlisted(listed: &[String]) -> String {
+    if listed.is_empty() {
+        return "no member in --initial-cluster was reached, and --initial-cluster-state existing never creates a cluster".to_owned();
+    }
+    format!("the reachable peers list only the peer URLs {listed:?}")
 }
 
 /// Names a member. Earlier releases did not record which one, and that is 0.
@@ -81,9 +85,9 @@ impl Wait {
     pub fn name(&self) -> &'static str {
         match self {
             Wait::Leader { .. } => "no_leader",
-            Wait::Cluster | Wait::IdMismatch => "not_listed",
+            Wait::Cluster { .. } | Wait::IdMismatch => "not_listed",
             Wait::Witnesses { .. } | Wait::Joining { .. } => "first_start",
-            Wait::Log { .. } => "wal_lost",
+            Wait::Wiped { .. } | Wait::Log { .. } => "wal_lost",
             Wait::OldCopy { .. } => "old_copy",
             Wait::State => "state_lost",
             Wait::Forked { .. } => "forked",
@@ -92,45 +96,36 @@ impl Wait {
         }
     }
 
-    /// Returns the message with the remedy for a member of this kind.
+    /// Returns the message with the remedies for a member of this kind.
     pub fn explain(&self, kind: MemberKind) -> String {
-        format!("{self}{}", self.remedy(kind))
+        format!("{self}{}", Advice(self.remedies(kind)))
     }
 
-    /// Returns the advice that follows the message, which depends on what a member of this kind can do.
-    fn remedy(&self, kind: MemberKind) -> String {
-        let rules = kind.rules();
-        let force = format!(
-            ". If the quorum is permanently lost, stop all members and {}, or restore a snapshot",
-            rules.lost_quorum_remedy
-        );
+    pub fn remedies(&self, kind: MemberKind) -> &'static [Remedy] {
         match self {
-            Wait::Log { .. } if rules.supplies_state => format!(
-                "{force}; `mettled snapshot save --salvage` can read a data directory without its WAL"
-            ),
-            Wait::State if rules.supplies_state => {
-                ", or save the intact data with `mettled snapshot save --salvage`".to_owned()
+            Wait::Leader { .. } | Wait::OldCopy { .. } | Wait::State => {
+                &[START_PEERS, FORCE_NEWEST, RESTORE, JOIN_REPLACEMENT]
             }
-            Wait::Witnesses { .. } => {
-                format!(
-                    ", or use --initial-cluster-state existing to join a running cluster{force}"
-                )
+            Wait::Log { .. } => &[START_PEERS, MOUNT_WAL, FORCE_NEWEST, RESTORE, JOIN_REPLACEMENT],
+            Wait::IdMismatch => {
+                &[START_PEERS, CORRECT_FLAGS, FORCE_NEWEST, RESTORE, JOIN_REPLACEMENT]
             }
-            Wait::Leader { .. }
-            | Wait::Joining { .. }
-            | Wait::Log { .. }
-            | Wait::OldCopy { .. } => force,
-            Wait::Forked { .. } => {
-                format!(
-                    ". To keep this one, restore or wipe the other members, or {}",
-                    rules.fork_remedy
-                )
+            Wait::Witnesses { .. } => &[START_PEERS, USE_EXISTING, FORCE_NEWEST, RESTORE],
+            Wait::Cluster { .. } | Wait::Joining { .. } | Wait::Wiped { .. } => {
+                &[START_PEERS, CORRECT_FLAGS, ADD_MEMBER, FORCE_NEWEST, RESTORE]
             }
-            Wait::Cluster
-            | Wait::IdMismatch
-            | Wait::State
-            | Wait::Conflict { .. }
-            | Wait::SetAsideFull => String::new(),
+            // An arbiter's history can be kept only by a data member that shares it.
+            Wait::Forked { .. } | Wait::Conflict { .. } if !kind.rules().supplies_state => {
+                &[JOIN_THEIRS, FORCE_NEWEST, RESTORE]
+            }
+            Wait::Forked { has_state, .. } | Wait::Conflict { has_state, .. } => {
+                if *has_state {
+                    &[JOIN_THEIRS, FORCE_THEIRS, FORCE_OWN]
+                } else {
+                    &[JOIN_THEIRS, FORCE_THEIRS, RESTORE_OWN]
+                }
+            }
+            Wait::SetAsideFull => &[EMPTY_SET_ASIDE],
         }
     }
 }
@@ -144,7 +139,9 @@ impl Reminder {
         let kind = std::mem::discriminant(wait);
         if self.0.is_none_or(|(at, said)| said != kind || now - at >= REMIND_AFTER) {
             self.0 = Some((now, kind));
-            log!(warn, "{}", wait.explain(member));
+            let message = wait.explain(member);
+            log!(warn, "{message}");
+            probe::explains(&message);
             fact(Fact::Other { what: "waits", number: 0 });
         }
     }

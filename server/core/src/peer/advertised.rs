@@ -10,7 +10,7 @@ use super::checksum::seal;
 use super::header::PeerHello;
 use super::history::Position;
 use super::report::Report;
-use crate::consensus::types::MemberKind;
+use crate::consensus::types::{Index, MemberKind};
 
 /// A process's proposal sequence numbers stay within this distance of the first one that it used.
 const PROPOSALS_MAX: u64 = 1 << 48;
@@ -36,6 +36,8 @@ pub struct AdvertisedState {
     report: Mutex<Report>,
     /// On the leader of a cluster with an arbiter, the number of current copies of the keys.
     copies: Mutex<Option<u32>>,
+    /// No later entry of the log is a client's write.
+    latest_write: AtomicU64,
     /// Incremented for each history change that peers must receive before the next message.
     version: AtomicU64,
 }
@@ -50,6 +52,7 @@ impl AdvertisedState {
             vote_floor: Mutex::new(vote_floor),
             report: Mutex::new(report),
             copies: Mutex::default(),
+            latest_write: AtomicU64::new(0),
             version,
         }
     }
@@ -66,6 +69,15 @@ impl AdvertisedState {
     /// Locks and returns the log position that a candidate needs for this member's vote; set only on a stale disk copy.
     pub fn vote_floor(&self) -> MutexGuard<'_, Option<Position>> {
         self.vote_floor.lock().expect("lock poisoned")
+    }
+
+    pub(super) fn latest_write(&self) -> Index {
+        self.latest_write.load(Ordering::Relaxed)
+    }
+
+    /// Records that the log has, or may have, a client's write at `index`.
+    pub(crate) fn note_write(&self, index: Index) {
+        self.latest_write.fetch_max(index, Ordering::Relaxed);
     }
 
     pub(crate) fn copies(&self) -> Option<u32> {

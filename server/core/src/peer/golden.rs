@@ -6,8 +6,8 @@ use prost::Message as _;
 
 use super::callers::{kind_in, url_in};
 use super::checksum::{open, seal};
+use super::handshake::BootState;
 use super::header::{PeerHello, accept, head};
-use super::registry::BootState;
 use crate::consensus::types::{
     Entry, Held, MemberKind, Membership, Message, MessageBody, Payload, SnapshotMark,
 };

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use tonic::Status;
 
 use super::checksum::{crc_of_head, damaged};
-use super::registry::BootState;
+use super::handshake::BootState;
 use crate::consensus::types::NodeId;
 use crate::identity::{BootId, Identity};
 

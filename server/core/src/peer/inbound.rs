@@ -19,17 +19,19 @@ use tonic::{Request, Response, Status, Streaming};
 use super::byte_budget::ByteBudget;
 use super::callers::{Callers, Greeting, copies_in, kind_in, url_in};
 use super::checksum::open;
+use super::handshake::RejectReason;
 use super::header::{PeerHello, accept};
 use super::inbox::{Closed, Inbox, Received};
-use super::registry::{PeerRegistry, RejectReason};
+use super::registry::PeerRegistry;
 use super::rejection::refuse;
-use super::report::{self, Condition};
+use super::report::{self, Condition, Stake};
 use super::snapshot_receiver::SnapshotReceiver;
 use super::traffic::Traffic;
 use super::{lease, members, records, status};
 use crate::command::Command;
 use crate::consensus::types::{Message, MessageBody, Payload};
 use crate::identity::{BootId, Identity};
+use crate::log::log;
 use crate::platform::{Clock, Elapsed, Timer, timeout};
 use crate::{planted, probe};
 
@@ -186,7 +188,8 @@ impl<I: Inbox> PeerService<I> {
         if self.register.own().vote_floor().is_some() {
             own.condition = Condition::OldCopy;
         }
-        Ok(Response::new(report::response(known, &own, is_awaited)))
+        let stake = Stake { latest_write: self.register.own().latest_write(), is_forcing: false };
+        Ok(Response::new(report::response(known, &own, is_awaited, Some(stake))))
     }
 
     /// Returns the requester's incarnation on record. If the header has another non-zero one, it asks to rejoin.
@@ -269,6 +272,9 @@ impl<I: Inbox> Peer for PeerService<I> {
     ) -> Result<Response<StreamEnd>, Status> {
         let mut frames = self.frames(request.into_inner());
         let (from, first) = self.read_header(&mut frames).await?;
+        // etcd's words. The Bitnami image waits for them at each restart.
+        let peer = format!("{:x}", from.member);
+        log!(info, peer, "established TCP streaming connection with remote peer");
         let counts = self.traffic.with(from.member);
         let _connected = counts.connects(self.clock.now(), url_in(&first)?);
         counts.announces(kind_in(&first));

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use mettle_api::peer::{IntroduceRequest, peer_client::PeerClient};
 use tonic::{Code, Request, Status};
 
+use super::handshake::BootState;
 use super::header::{PeerHello, header};
 use super::outbound::channel;
-use super::registry::BootState;
 use super::status::{self, REQUEST_TIMEOUT};
 use super::{Inner, Peers, ask_in_turn};
 use crate::consensus::types::NodeId;

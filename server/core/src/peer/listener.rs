@@ -18,7 +18,7 @@ use super::inbound::PeerService;
 use super::inbox::Inbox;
 use super::known_peers::FirstIncarnations;
 use super::records::{self, RecordCopies, RecordName};
-use super::report::{self, Condition, Report};
+use super::report::{self, Condition, Report, Stake};
 use super::status::{self, REQUEST_TIMEOUT};
 use crate::identity::{BootId, Identity};
 use crate::platform::{BoxFuture, Clock, timeout};
@@ -38,6 +38,7 @@ pub struct PeerListener<I> {
 #[derive(Default)]
 struct Starting {
     own: Option<(Identity, Report, FirstIncarnations)>,
+    stake: Option<Stake>,
     lender: Option<RecordSource>,
 }
 
@@ -63,6 +64,10 @@ impl<I: Inbox> PeerListener<I> {
     /// Sets the identity, status report and known peers to serve during startup.
     pub fn show(&self, identity: Identity, report: Report, met: FirstIncarnations) {
         self.starting().own = Some((identity, report, met));
+    }
+
+    pub(crate) fn show_stake(&self, stake: Stake) {
+        self.starting().stake = Some(stake);
     }
 
     /// Sets the source of records for peers' repair requests during startup.
@@ -186,6 +191,6 @@ impl<I: Inbox> Reporter for PeerListener<I> {
             return service.report(request).await;
         }
         let (known, report) = self.shown(request.into_inner().head)?;
-        Ok(Response::new(report::response(known, &report, false)))
+        Ok(Response::new(report::response(known, &report, false, self.starting().stake)))
     }
 }

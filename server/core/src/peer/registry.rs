@@ -16,80 +16,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use serde::{Deserialize, Serialize};
-
-use super::advertised::{AdvertisedState, has_proposed};
+use super::advertised::AdvertisedState;
 use super::callers::Greeting;
+use super::handshake::{BootState, PeerRecord, PeerState, RejectReason};
 use super::known_peers::KnownPeers;
 use crate::command::ProposalId;
-use crate::consensus::types::{Index, Message, MessageBody, NodeId, Term};
+use crate::consensus::types::{Message, MessageBody, NodeId};
 use crate::identity::BootId;
-use crate::{planted, probe};
-
-/// A member's state at boot, which it sends to its peers in every header.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BootState {
-    /// The incarnation, which identifies the disk, and the boot count on that disk.
-    pub life: BootId,
-    /// The term recovered from disk.
-    pub term: Term,
-    /// The last log index recovered from disk.
-    pub last_index: Index,
-}
-
-/// The reason for rejecting a peer.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RejectReason {
-    /// The peer was removed from the cluster.
-    #[error("member {0:x} was removed from the cluster")]
-    Removed(NodeId),
-    /// The peer's log history has forked from this member's.
-    #[error("member {0:x} belongs to another history of this cluster")]
-    Forked(NodeId),
-    /// The peer has a different incarnation, so its disk was wiped or replaced.
-    #[error(
-        "member {member:x} has incarnation {found:x}, but {known:x} is on record: its disk was \
-         emptied or replaced, so its votes and acknowledged entries are lost"
-    )]
-    Incarnation {
-        /// The rejected peer.
-        member: NodeId,
-        /// The previously known incarnation.
-        known: u64,
-        /// The incarnation that the peer presented.
-        found: u64,
-    },
-    /// The peer's boot count went backwards, or a different process reuses the same boot count.
-    #[error(
-        "member {member:x} was last seen at startup {known}, but now reports startup {found}: its disk was replaced \
-         by an older copy, or two processes run on copies of it"
-    )]
-    Boot {
-        /// The rejected peer.
-        member: NodeId,
-        /// The previously known boot count.
-        known: u64,
-        /// The boot count that the peer presented.
-        found: u64,
-    },
-    /// The peer has lost a vote or entries that it had acknowledged.
-    #[error(
-        "member {member:x} acknowledged term {term} and entries up to {index}, but its disk has term \
-         {found_term} and entries up to {found_index}: it was replaced by an older copy"
-    )]
-    Promise {
-        /// The rejected peer.
-        member: NodeId,
-        /// The term of its latest vote or acknowledgement.
-        term: Term,
-        /// The highest index that it acknowledged in that term.
-        index: Index,
-        /// The term that it recovered at boot.
-        found_term: Term,
-        /// The last index that it recovered at boot.
-        found_index: Index,
-    },
-}
+use crate::probe;
 
 /// Each peer's known incarnation, boot count, votes and acknowledgements, used to accept or reject its streams.
 #[derive(Debug, Default)]
@@ -110,14 +44,15 @@ struct Known {
     removed: BTreeSet<NodeId>,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
-struct PeerState {
-    beginning: BootState,
-    /// The peer's process id, if it sent one.
-    process: Option<u64>,
-    /// The term of the peer's latest vote or acknowledgement, from this boot or an earlier one.
-    term: Term,
-    index: Index,
+impl Known {
+    fn record(&self, member: NodeId) -> PeerRecord {
+        PeerRecord {
+            is_removed: self.removed.contains(&member),
+            published: self.published.get(&member).copied(),
+            proposed: self.proposed.get(&member).copied(),
+            met: self.met.get(&member).copied(),
+        }
+    }
 }
 
 impl PeerRegistry {
@@ -156,11 +91,7 @@ impl PeerRegistry {
         let mut known = self.known();
         known.published.extend(lives);
         let Known { published, met, .. } = &mut *known;
-        met.retain(|member, met| {
-            let Some(life) = published.get(member) else { return true };
-            life.incarnation == met.beginning.life.incarnation
-                || life.boot < met.beginning.life.boot
-        });
+        met.retain(|member, met| published.get(member).is_none_or(|life| met.outlasts(*life)));
     }
 
     /// Records the removed members. Their messages are rejected, even on streams that are already open.
@@ -185,10 +116,7 @@ impl PeerRegistry {
 
     /// Returns the latest incarnation and boot count known for `member`; incarnation 0 if it is unknown.
     pub fn life_of(&self, member: NodeId) -> BootId {
-        let known = self.known();
-        let met = known.met.get(&member).map(|met| met.beginning.life);
-        let published = known.published.get(&member).copied();
-        let latest = met.into_iter().chain(published).max_by_key(|life| life.boot);
+        let latest = self.known().record(member).life();
         latest.or_else(|| self.acquaintances.life_of(member)).unwrap_or_default()
     }
 
@@ -213,50 +141,14 @@ impl PeerRegistry {
         beginning: BootState,
         greeting: Option<&Greeting>,
     ) -> Result<(), RejectReason> {
-        self.admits(member)?;
-        let (is_forked, is_ahead) =
-            greeting.map_or((false, false), |Greeting { history, .. }| {
-                let own = &self.own.report().history;
-                (history.is_forked_from(own), history.is_ahead_of(own))
-            });
-        let is_forked = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
-            false
-        } else {
-            is_forked
-        };
-        if is_forked {
-            probe!("peer of another history refused");
-            return Err(RejectReason::Forked(member));
-        }
-        let process = greeting.map(|greeting| greeting.process);
+        let own = self.own.report().history.clone();
+        let greeting = greeting.map(|greeting| (greeting.process, &greeting.history));
         let mut known = self.known();
-        let published = known.published.get(&member).copied().unwrap_or_default();
-        // After a rejoin, the votes and acknowledgements from the previous disk no longer count.
-        let disks_lost = beginning.life.disks_lost();
-        let counts = |met: &&PeerState| met.beginning.life.disks_lost() >= disks_lost;
-        let mut met = known.met.get(&member).filter(counts).copied().unwrap_or_default();
-        let is_same =
-            met.beginning == beginning && met.process.zip(process).is_none_or(|(a, b)| a == b);
-        let checked = check(member, published, beginning.life)
-            .and_then(|()| check(member, met.beginning.life, beginning.life))
-            .and_then(|()| check_process(known.proposed.get(&member), beginning.life, process))
-            .and_then(|()| if is_same { Ok(()) } else { met.check(member, beginning) });
-        let checked = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
-            Ok(())
-        } else {
-            checked
-        };
-        if checked.is_err() {
-            if !is_ahead {
-                probe!("peer with another disk refused");
-                return checked;
-            }
-            // A quorum has accepted the peer in the meantime, and a single member must not overrule it.
+        let accepted = known.record(member).greet(&own, member, beginning, greeting)?;
+        if accepted.published.is_none() {
             known.published.remove(&member);
-            met = PeerState::default();
         }
-        let process = process.or(met.process.filter(|_| is_same));
-        known.met.insert(member, PeerState { beginning, process, ..met });
+        known.met.extend(accepted.met.map(|met| (member, met)));
         self.acquaintances.meet(member, beginning.life);
         Ok(())
     }
@@ -265,70 +157,22 @@ impl PeerRegistry {
     /// incarnation and boot count, in which case the message must be discarded.
     pub fn heard(&self, message: &Message, life: BootId) -> bool {
         let mut known = self.known();
-        let met = known.met.get_mut(&message.from).filter(|met| met.beginning.life == life);
+        let met = known.met.get_mut(&message.from).filter(|met| met.life() == life);
         let Some(met) = met else { return false };
         let index = match message.body {
             MessageBody::VoteResponse { granted: true } => 0,
             MessageBody::AppendAccepted { index } => index,
             _ => return true,
         };
-        if (message.term, index) > (met.term, met.index) {
-            (met.term, met.index) = (message.term, index);
-        }
+        met.promise(message.term, index);
         true
-    }
-}
-
-fn check(member: NodeId, known: BootId, found: BootId) -> Result<(), RejectReason> {
-    if found.disks_lost() > known.disks_lost() {
-        return Ok(());
-    }
-    if known.incarnation != 0 && known.incarnation != found.incarnation {
-        let (known, found) = (known.incarnation, found.incarnation);
-        return Err(RejectReason::Incarnation { member, known, found });
-    }
-    if found.boot < known.boot {
-        return Err(RejectReason::Boot { member, known: known.starts(), found: found.starts() });
-    }
-    Ok(())
-}
-
-/// Rejects a process if an applied proposal came from a different process with the same boot count.
-fn check_process(
-    latest: Option<&ProposalId>,
-    life: BootId,
-    process: Option<u64>,
-) -> Result<(), RejectReason> {
-    match latest.zip(process) {
-        Some((id, process)) if id.boot == life.boot && !has_proposed(process, id.sequence) => {
-            Err(RejectReason::Boot {
-                member: id.member,
-                known: life.starts(),
-                found: life.starts(),
-            })
-        }
-        _ => Ok(()),
-    }
-}
-
-impl PeerState {
-    /// Checks that a new process of this peer has a new boot count and has lost no vote or acknowledged entry.
-    fn check(&self, member: NodeId, beginning: BootState) -> Result<(), RejectReason> {
-        let BootState { life, term: found_term, last_index: found_index } = beginning;
-        if life == self.beginning.life {
-            return Err(RejectReason::Boot { member, known: life.starts(), found: life.starts() });
-        }
-        let PeerState { term, index, .. } = *self;
-        if found_term < term || found_term == term && found_index < index {
-            return Err(RejectReason::Promise { member, term, index, found_term, found_index });
-        }
-        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::consensus::types::{Index, Term};
     use crate::peer::history::tests::history;
 
     const PEER: NodeId = 2;

@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use tonic::{Code, Status};
 
 use super::checksum::{open, seal};
+use super::handshake::RejectReason;
 use super::header::PeerHello;
 use super::history::History;
-use super::registry::RejectReason;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
 
@@ -43,11 +43,7 @@ pub(super) fn refuse(
     why: &RejectReason,
     history: &History,
 ) -> Status {
-    let known = match why {
-        RejectReason::Incarnation { known, .. } => *known,
-        RejectReason::Removed(_) => 0,
-        _ => stranger.beginning.life.incarnation,
-    };
+    let known = why.known_incarnation(stranger.beginning.life.incarnation);
     let why = why.to_string();
     // The history comes last, so that earlier releases can ignore it.
     let details = seal(&(Refusal { by, stranger, why: why.clone(), known }, history));

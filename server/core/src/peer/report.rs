@@ -13,7 +13,7 @@ use super::outbound::channel;
 use super::rejection::is_removed;
 use super::status::{self, PeerStatus, REQUEST_TIMEOUT};
 use crate::command::MemberRecord;
-use crate::consensus::types::{NodeId, Term};
+use crate::consensus::types::{Index, NodeId, Term};
 use crate::identity::{BootId, Identity};
 use crate::platform::Platform;
 
@@ -46,11 +46,24 @@ pub struct Report {
     pub members: Vec<MemberRecord>,
 }
 
+/// What a `--force-new-cluster` on another member would override. Earlier releases do not send it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stake {
+    /// No later entry of the member's log is a client's write.
+    pub latest_write: Index,
+    /// The member has the flag too, and has not applied it yet.
+    pub is_forcing: bool,
+}
+
 /// Encodes a report. `known` is the incarnation that this member knows for the requester.
-pub(super) fn response(known: BootId, report: &Report, is_awaited: bool) -> ReportResponse {
-    // Earlier releases neither send nor read the last field.
-    let sealed = if is_awaited { seal(&(known, report, true)) } else { seal(&(known, report)) };
-    ReportResponse { report: sealed.into() }
+pub(super) fn response(
+    known: BootId,
+    report: &Report,
+    is_awaited: bool,
+    stake: Option<Stake>,
+) -> ReportResponse {
+    // Each release reads as many fields as it knows.
+    ReportResponse { report: seal(&(known, report, is_awaited, stake)).into() }
 }
 
 /// A peer's response to a starting member.
@@ -59,6 +72,7 @@ pub struct Reply {
     pub report: Option<Report>,
     /// The peer has run without a pause since it applied the requester's addition, and has never seen it start.
     pub is_awaited: bool,
+    pub stake: Option<Stake>,
 }
 
 /// Like [`ask_standing`](super::ask_standing), but also fetches the peer's report. The report is `None` if the peer
@@ -82,7 +96,7 @@ pub async fn query(
     to: NodeId,
     addr: SocketAddr,
 ) -> Result<Reply, Status> {
-    let bare = |status| Reply { status, report: None, is_awaited: false };
+    let bare = |status| Reply { status, report: None, is_awaited: false, stake: None };
     let mut request = Request::new(StandingRequest { head: Some(header(own, to)) });
     request.set_timeout(REQUEST_TIMEOUT);
     let response = match ReporterClient::new(channel(platform, addr)).report(request).await {
@@ -98,5 +112,11 @@ pub async fn query(
     let is_empty = report.history.last.index == 0;
     let status = PeerStatus { is_removed: false, is_empty, life, takes_introductions: true };
     let is_awaited = matches!(open::<(BootId, Report, bool)>(&response.report), Ok((_, _, true)));
-    Ok(Reply { status, report: Some(report), is_awaited })
+    let stake = open::<(BootId, Report, bool, Option<Stake>)>(&response.report).ok();
+    Ok(Reply {
+        status,
+        report: Some(report),
+        is_awaited,
+        stake: stake.and_then(|(.., stake)| stake),
+    })
 }

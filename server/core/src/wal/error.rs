@@ -4,6 +4,7 @@ use std::io;
 
 use crate::consensus::types::Index;
 use crate::identity::Identity;
+use crate::remedy::{Advice, WRONG_MACHINE};
 
 /// A WAL error. It is fatal for the current process.
 #[derive(Debug, thiserror::Error)]
@@ -34,10 +35,7 @@ pub enum WalError {
         damage: Damage,
     },
     /// The WAL belongs to a different member or cluster.
-    #[error(
-        "WAL: {path} belongs to {found}, but this is {expected}; \
-         check the data directory, the initial cluster and the cluster token"
-    )]
+    #[error("WAL: {path} belongs to {found}, but this is {expected}{}", Advice(WRONG_MACHINE))]
     WrongIdentity {
         /// Path of the segment with the mismatching header.
         path: String,

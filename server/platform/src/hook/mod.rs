@@ -37,6 +37,8 @@ pub trait Hook: Send + Sync {
     fn stall(&self, _task: &'static str) -> Option<crate::BoxFuture<'static, ()>> {
         None
     }
+    /// Records the message with which the member says why it waits.
+    fn explains(&self, _message: &str) {}
     /// Returns the part of its state that the member must alter now, if any.
     fn alteration(&self) -> Option<StatePart> {
         None
@@ -216,6 +218,14 @@ pub fn is_heard() -> bool {
 pub fn fact(fact: Fact) {
     if let Some(hook) = HOOK.get() {
         hook.fact(fact);
+    }
+}
+
+/// Reports the message with which a member says why it waits. See [`Hook::explains`].
+#[doc(hidden)]
+pub fn explains(message: &str) {
+    if let Some(hook) = HOOK.get() {
+        hook.explains(message);
     }
 }
 

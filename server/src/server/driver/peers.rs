@@ -79,6 +79,7 @@ impl Driver {
             roster,
             status: report.as_ref().map(|it| it.status),
             is_awaited: report.as_ref().is_some_and(|it| it.is_awaited),
+            stake: report.as_ref().and_then(|reply| reply.stake),
             report: report.and_then(|it| it.report),
         })
     }
@@ -115,14 +116,14 @@ impl Driver {
             written => written?,
         };
         let boot = store.cluster().lives().find(|it| it.0 == identity.member_id).map(|it| it.1);
-        let (history, fits) = (history_of(&store), kind_check::check(&store, &[]));
+        let history = history_of(&store);
+        let was_data_member = kind_check::was_data_member(&store, &[]);
         blocking(&platform.disk, move || drop(store)).await;
-        fits?;
         tracing::warn!(
             from = format_args!("{to:x}"),
             index = history.committed.index,
             "fetched a snapshot from a peer to repair this member"
         );
-        Ok(Some(Snapshot { history, boot }))
+        Ok(Some(Snapshot { history, boot, was_data_member }))
     }
 }

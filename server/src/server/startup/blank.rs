@@ -1,19 +1,13 @@
-//! The first start: finds a blank directory's ids, and rules out that its member has run before.
+//! The first start: rules out that a blank directory's member has run before.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use mettle_core::command::MemberRecord;
-use mettle_core::identity::Identity;
 use mettle_core::node::membership::bootstrap::{Verdict, judge};
 use mettle_core::node::wait_reasons::Wait;
-use mettle_core::peer::{Condition, PeerStatus, Roster};
+use mettle_core::peer::{Caller, Condition, PeerStatus};
 
-use super::{Boot, Effect, Exit, Phase, RETRY_DELAY, Record, Reply, Startup};
+use super::{Boot, Effect, Exit, Phase, RETRY_DELAY, Reply, Startup};
 use crate::{planted, probe};
-
-/// For how long peers with a leader may omit this member. Even they may not have applied its addition yet.
-const UNLISTED_MAX: Duration = Duration::from_secs(8);
 
 impl Startup {
     pub(super) fn begin_blank(&mut self) {
@@ -40,13 +34,13 @@ impl Startup {
             return;
         }
         if !self.record.has_ids() {
-            return self.wait_to_be_listed(Wait::Cluster);
+            return self.wait_to_be_listed(self.unlisted());
         }
         if self.record.phase == Phase::Erasing {
-            return self.wait(Wait::Conflict { peer: 0 });
+            return self.wait(Wait::Conflict { peer: 0, has_state: false });
         }
         match self.first_start() {
-            Verdict::Begin => self.boot_first(),
+            Verdict::Begin => self.begin_after_callers(),
             Verdict::Known(peer) => {
                 probe!("wiped member does not bootstrap");
                 self.record.phase = Phase::Wiped;
@@ -62,84 +56,6 @@ impl Startup {
             Verdict::Wait if self.flags.joins => self.wait(Wait::Joining { silent: self.silent() }),
             Verdict::Wait => self.wait(Wait::Witnesses { silent: self.silent() }),
         }
-    }
-
-    /// Returns this member's ids and peers in the best list that has it, and whether that came with a leader.
-    fn best_listing(&self) -> Option<(Identity, Vec<MemberRecord>, bool)> {
-        let is_own = |roster: &Roster| roster.cluster_id == self.record.identity.cluster_id;
-        // Two clusters may list the same URL. Switch again only to one with a leader, to avoid flapping.
-        let is_eligible = |(reply, roster): &(&Reply, &Roster)| match () {
-            () if is_own(roster) => reply.is_informed(),
-            () if !self.record.has_ids() => Some(reply.has_leader) >= self.peers.source,
-            () => {
-                let is_related = reply.shares_token || self.flags.joins;
-                is_related && roster.members.len() > 1 && Some(reply.has_leader) > self.peers.source
-            }
-        };
-        let eligible = self.peers.rosters().filter(is_eligible);
-        let placed =
-            eligible.filter_map(|(reply, roster)| Some((reply, roster, self.place_in(roster)?)));
-        let (reply, roster, identity) = placed.max_by_key(|(reply, roster, _)| {
-            (reply.has_leader, is_own(roster), reply.committed())
-        })?;
-        Some((identity, roster.members.clone(), reply.has_leader))
-    }
-
-    /// Takes the ids under which a cluster lists this member. The directory must never have held a write.
-    pub(super) fn join(
-        &mut self,
-        identity: Identity,
-        members: Vec<MemberRecord>,
-        has_leader: bool,
-    ) {
-        probe!("member joins a running cluster");
-        tracing::info!(%identity, "joining the cluster that lists this member's peer URL");
-        // The WAL and the store can be opened only with ids, so they are still unread.
-        let is_unread = !self.record.has_ids() && (self.files.has_log || self.files.has_state);
-        if !is_unread {
-            self.erase();
-        }
-        let declared = (self.flags.declared == Some(identity)).then(|| self.flags.founders.clone());
-        self.record =
-            Record { identity, founders: declared.unwrap_or_default(), ..self.record.clone() };
-        self.set_members(members);
-        self.peers.reset();
-        self.peers.source = Some(has_leader);
-        if is_unread {
-            return self.open();
-        }
-        // Otherwise the flags could found a cluster at the next start.
-        if !self.flags.joins {
-            self.save();
-            self.save_members();
-        }
-        self.survey();
-    }
-
-    /// A lagging peer may have supplied the id of a removed predecessor at the same URL.
-    pub(super) fn look_up_again(&mut self) {
-        self.erase();
-        self.peers.reset();
-        self.peers.source = Some(true);
-        self.retry();
-    }
-
-    pub(super) fn wait_to_be_listed(&mut self, reason: Wait) {
-        if self.peers.rosters().any(|(reply, _)| reply.has_leader) {
-            self.peers.unlisted += self.peers.took.min(Duration::from_secs(1));
-        }
-        let knows_nobody = self.contacts().is_empty() && self.peers.waited > self.flags.dial_period;
-        if self.peers.unlisted < UNLISTED_MAX && !knows_nobody {
-            return self.wait(reason);
-        }
-        let exit = match self.flags.declared {
-            // The flags are wrong, and `member add` would not help.
-            Some(expected) if reason == Wait::IdMismatch && !self.flags.joins => {
-                Exit::WrongMachine { expected, found: self.record.identity }
-            }
-            _ => Exit::NotAMember,
-        };
-        self.exit(exit);
     }
 
     /// Applies the [`bootstrap`](mettle_core::node::membership::bootstrap) rule. Learners and members under repair
@@ -178,11 +94,29 @@ impl Startup {
         }
     }
 
-    /// The flag must not apply later, to the data that this member gets from its peers.
-    fn spend_force(&mut self) {
-        if self.is_forcing() {
-            tracing::warn!("--force-new-cluster has no effect: the data directory is empty");
-            self.record.is_forced = true;
+    /// Empty peers prove nothing while a member with data may be about to dial this one, such as a learner that the
+    /// flags do not name.
+    fn begin_after_callers(&mut self) {
+        let has_empty_peer = self.listed_responses().any(|(_, reply)| reply.status().is_empty);
+        let remaining = self.flags.dial_period.saturating_sub(self.peers.waited);
+        let has_unheard_log = |caller: &Caller| {
+            caller.identity == self.peer(caller.identity.member_id)
+                && caller.history.as_ref().is_some_and(|history| history.committed.index > 0)
+                && !self.peers.responses.contains_key(&caller.identity.member_id)
+        };
+        let unheard = self.peers.callers.iter().filter(|caller| has_unheard_log(caller));
+        let silent: Vec<_> = unheard.map(|caller| caller.identity.member_id).collect();
+        if !has_empty_peer || self.flags.joins {
+            self.boot_first();
+        } else if !remaining.is_zero() {
+            self.peers.delay = remaining;
+            self.ask(self.contacts(), Some(remaining));
+        } else if self.may_have_stale_flags() {
+            self.wait(Wait::Witnesses { silent: self.silent() });
+        } else if silent.is_empty() {
+            self.boot_first();
+        } else {
+            self.wait(Wait::Joining { silent });
         }
     }
 
@@ -197,6 +131,6 @@ impl Startup {
             self.save();
             self.save_members();
         }
-        self.boot(Boot::First);
+        self.boot(Boot::First { delay: self.peers.delay });
     }
 }

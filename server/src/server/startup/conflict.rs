@@ -143,11 +143,15 @@ impl Startup {
         is_own_cluster
     }
 
+    fn conflict_with(&self, peer: Identity) -> Wait {
+        Wait::Conflict { peer: peer.member_id, has_state: self.contents.is_sound }
+    }
+
     fn halt(&mut self, peer: Identity) {
         self.record.phase = Phase::Conflict(peer);
         self.save();
         self.show();
-        self.emit([Effect::Halt(Wait::Conflict { peer: peer.member_id })]);
+        self.emit([Effect::Halt(self.conflict_with(peer))]);
     }
 
     pub(super) fn start_unless_contradicted(&mut self) {
@@ -169,7 +173,7 @@ impl Startup {
         match (rival.map(|it| it.0.identity).or(witness), self.record.phase) {
             (Some(peer), _) => self.halt(peer),
             (None, Phase::Conflict(peer)) if peer == self.peer(peer.member_id) || !is_expired => {
-                self.wait(Wait::Conflict { peer: peer.member_id });
+                self.wait(self.conflict_with(peer));
             }
             (None, _) => self.start(),
         }

@@ -3,12 +3,17 @@
 use std::time::Duration;
 
 use mettle_core::command::MemberRecord;
+use mettle_core::config::ConfigError;
 use mettle_core::consensus::types::{Index, NodeId, Term};
 use mettle_core::identity::{BootId, Identity};
+use mettle_core::mvcc::StoreError;
+use mettle_core::node::Fatal;
 use mettle_core::node::integrity::repair_stats::RepairMethod;
 use mettle_core::node::membership::members_file::MembersFile;
 use mettle_core::node::wait_reasons::Wait;
-use mettle_core::peer::{Position, Report};
+use mettle_core::peer::{Position, Report, Stake};
+use mettle_core::remedy::ForceRefusal;
+use mettle_core::wal::{self, WalError};
 
 use super::Record;
 
@@ -56,7 +61,7 @@ pub(in crate::server) enum Effect {
     Erase,
 
     /// Answers the peers' queries with this report.
-    Show(Identity, Report),
+    Show(Identity, Report, Stake),
     /// Explains the wait in the log, the health endpoints and the metrics.
     Wait(Wait),
     Sleep(Duration),
@@ -97,11 +102,16 @@ pub(in crate::server) struct Contact {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(in crate::server) enum Boot {
-    /// Creates the WAL and the store.
-    First,
+    /// Creates the WAL and the store. The time spent on waiting for callers counts towards the first election.
+    First {
+        delay: Duration,
+    },
     Again,
-    /// First removes the others among these members.
-    Force(Vec<MemberRecord>),
+    /// First replaces the `former` members by `own`.
+    Force {
+        former: Vec<MemberRecord>,
+        own: MemberRecord,
+    },
     /// Starts from an old copy, above `term` and `disks_lost`, and votes for no log that ends before `floor`.
     Resume {
         floor: Position,
@@ -129,12 +139,73 @@ pub(in crate::server) enum Exit {
         found: Identity,
     },
     Removed(NodeId),
-    NotForced(&'static str),
+    NotForced(ForceRefusal),
+    /// The flags contradict the member's kind.
+    WasArbiter,
+    WasDataMember,
+    ReplicaVotes,
+    ArbiterAlone,
     /// This peer contradicts the running member. The next process joins it or waits.
     Contradicted(NodeId),
 }
 
+impl Boot {
+    /// Returns the boot that follows `last` on the same disk.
+    pub(in crate::server) fn after(&self, last: BootId) -> BootId {
+        let before = match self {
+            // The rejoin count rises by two, because a request that is still in flight may take the next value.
+            Boot::Resume { disks_lost, .. } => (last.disks_lost().max(*disks_lost) + 2) << 32,
+            _ => last.boot,
+        };
+        BootId { boot: before + 1, ..last }
+    }
+}
+
+impl Exit {
+    /// Returns the error of a member with these peer URLs. `cause` is its latest loss or failure.
+    pub(in crate::server) fn into_fatal(self, cause: Fatal, urls: &[String]) -> Fatal {
+        match self {
+            Exit::Fail | Exit::BadFlags => cause,
+            Exit::Restart => Fatal::StartsAnew(Box::new(cause)),
+            Exit::BeyondHelp => Fatal::BeyondHelp(Box::new(cause)),
+            Exit::Wiped(peer, life) => Fatal::StartsAnew(Box::new(Fatal::DiskLost { peer, life })),
+            Exit::StateLost(start) => Fatal::StateLost { start },
+            Exit::NotAMember => Fatal::NotAMember { urls: urls.join(",") },
+            Exit::WrongMachine { expected, found } => {
+                WalError::WrongIdentity { path: wal::DIR.to_owned(), expected, found }.into()
+            }
+            Exit::Removed(by) => Fatal::Removed { by },
+            Exit::NotForced(refusal) => Fatal::NotForced(refusal.reason()),
+            Exit::WasArbiter => StoreError::OfArbiter.into(),
+            Exit::WasDataMember => StoreError::OfDataMember.into(),
+            Exit::ReplicaVotes => ConfigError::ReplicaVotes.into(),
+            Exit::ArbiterAlone => ConfigError::ArbiterAlone.into(),
+            Exit::Contradicted(by) => Fatal::StartsAnew(Box::new(Fatal::Superseded { by })),
+        }
+    }
+}
+
 impl Effect {
+    /// Returns the name under which the simulator learns of an effect that changes the member's files or its role.
+    pub(in crate::server) fn name(&self) -> Option<&'static str> {
+        Some(match self {
+            Effect::Open(..) => "effect open",
+            Effect::Fetch(..) => "effect fetch",
+            Effect::Boot(..) => "effect boot",
+            Effect::Save(_) => "effect save",
+            Effect::SaveMembers(_) => "effect save members",
+            Effect::SetAside { .. } => "effect set aside",
+            Effect::RemoveState => "effect remove state",
+            Effect::InstallState => "effect install state",
+            Effect::BeginLog(..) => "effect begin log",
+            Effect::Erase => "effect erase",
+            Effect::Survey { .. } => "effect survey",
+            Effect::Check { .. } => "effect check",
+            Effect::Serve(_) => "effect serve",
+            _ => return None,
+        })
+    }
+
     /// Returns whether the WAL and the store must be closed first.
     pub(in crate::server) fn replaces_files(&self) -> bool {
         use Effect::{Erase, InstallState, List, Open, RemoveState, SetAside};

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use mettle_core::command::MemberRecord;
-use mettle_core::consensus::types::{Index, NodeId, Term};
+use mettle_core::consensus::types::{Index, MemberKind, NodeId, Term};
 use mettle_core::identity::{BootId, Identity};
 use mettle_core::node::Loss;
 use mettle_core::node::integrity::repair_stats::RepairMethod;
 use mettle_core::node::membership::members_file::MembersFile;
-use mettle_core::peer::{Caller, History, PeerStatus, Report, Roster};
+use mettle_core::peer::{Caller, History, PeerStatus, Report, Roster, Stake};
 
 use super::{Contact, Marker, Record, StateFault};
 
@@ -46,6 +46,7 @@ pub(in crate::server) struct Flags {
     pub joins: bool,
     /// `--force-new-cluster`.
     pub forces: bool,
+    pub kind: MemberKind,
     /// The time within which a running peer dials this member. Zero if nothing listens for peers.
     pub dial_period: Duration,
     pub election_timeout: Duration,
@@ -101,6 +102,16 @@ pub(in crate::server) struct Contents {
     /// The members before the first change in the WAL.
     pub founders: Vec<MemberRecord>,
     pub data: Data,
+    /// The store is of the other kind, and so was not read.
+    pub misfit: Option<Misfit>,
+    /// The store is an arbiter's, but the member last published itself as a data member.
+    pub was_data_member: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::server) enum Misfit {
+    ArbiterStore { is_empty: bool },
+    DataStore,
 }
 
 /// A summary of the replicated data.
@@ -112,6 +123,8 @@ pub(in crate::server) struct Data {
     pub removed: BTreeSet<NodeId>,
     /// A client has written a key, a lease, a user or a role.
     pub has_writes: bool,
+    /// No later entry is such a write.
+    pub latest_write: Index,
 }
 
 /// One round of requests.
@@ -143,6 +156,7 @@ pub(in crate::server) struct Reply {
     pub report: Option<Report>,
     /// The peer has run without a pause since it applied this member's addition, and has never seen it start.
     pub is_awaited: bool,
+    pub stake: Option<Stake>,
 }
 
 /// A peer's state, in the temporary state file.
@@ -151,6 +165,8 @@ pub(in crate::server) struct Snapshot {
     pub history: History,
     /// This member's latest boot in it.
     pub boot: Option<BootId>,
+    /// As in [`Contents`].
+    pub was_data_member: bool,
 }
 
 /// Why the member must stop.

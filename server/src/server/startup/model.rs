@@ -1,20 +1,25 @@
 //! Model checking of the real [`Startup::step`](super::Startup::step) and [`Record::load`](super::Record::load).
 //!
-//! A process runs until it serves, exits or repeats itself, and may crash after any change to a file. Its peers stand
-//! still meanwhile. Raft's elections and commits are atomic, and reach every connected member.
+//! A process runs until it serves, exits or repeats itself. It may crash after any change to a file, and pause before
+//! any round of requests and before its boot, while the others go on.
 
 mod disk;
-
+mod files;
+mod handshake;
 mod import;
 mod incidents;
 mod log;
 mod network;
+mod operator;
 mod process;
 mod properties;
+mod raft;
+mod real_disk;
 mod remedies;
 mod rules;
 mod shapes;
 mod tests;
+mod without_rules;
 
 use std::fmt::{Debug, Write as _};
 use std::sync::Arc;
@@ -29,7 +34,7 @@ use self::log::{Ids, Keyed, Log, ids};
 use self::process::{LONG, Options, Process, Raft};
 use self::properties::{Assumption, Ghost, Promise};
 use self::rules::Rule;
-use super::{Effect, Exit};
+use super::Effect;
 
 const MACHINES: usize = 4;
 /// A member that is rejected at every start would count its boots and terms for ever.
@@ -52,12 +57,28 @@ fn name(value: &impl Debug) -> String {
     format!("{value:?}").chars().take_while(char::is_ascii_alphabetic).collect()
 }
 
+/// Joins sentences. Bookkeeping matters only just before a crash or a violation.
+fn tell(sentences: &[String]) -> String {
+    let is_told = |(at, sentence): &(usize, &String)| {
+        let next = sentences.get(at + 1).map_or("", String::as_str);
+        !BOOKKEEPING.iter().any(|word| sentence.contains(word))
+            || next.ends_with("crashes")
+            || next.starts_with("This")
+    };
+    let told = sentences.iter().enumerate().filter(is_told);
+    told.map(|(_, sentence)| sentence.as_str()).collect::<Vec<_>>().join(". ")
+}
+
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
 struct Machine {
     options: Options,
     disk: Disk,
     backup: Option<Keyed<Disk>>,
     process: Option<Process>,
+    /// The `Exit` of the latest process, unless that restarts by itself.
+    exit: Option<Keyed<Effect>>,
+    /// Ghost state: the id of the other cluster that the operator has meant this machine for.
+    meant_for: Option<u64>,
     is_cut_off: bool,
     /// The next random incarnation.
     incarnation: u64,
@@ -71,7 +92,7 @@ impl Machine {
     fn ids(&self) -> Option<Ids> {
         let Disk { wal, record, members, .. } = &self.disk;
         let shown = self.process.as_ref().and_then(|it| match it.shown.as_deref()? {
-            Effect::Show(identity, _) => Some(ids(*identity)),
+            Effect::Show(identity, ..) => Some(ids(*identity)),
             _ => None,
         });
         let small =
@@ -110,6 +131,11 @@ impl Machine {
         self.raft().is_some_and(|it| it.has_leader)
     }
 
+    fn stop(&mut self) {
+        self.process = None;
+        self.exit = None;
+    }
+
     fn is_starting(&self) -> bool {
         self.process.is_some() && self.raft().is_none()
     }
@@ -126,6 +152,7 @@ impl Machine {
 struct Budget {
     incidents: u8,
     crashes: u8,
+    pauses: u8,
     writes: u8,
 }
 
@@ -141,6 +168,8 @@ enum Action {
     Start,
     /// A waiting process asks again, and each round takes this long.
     Poll(Duration),
+    /// It asks again at once, and its callers are early.
+    Dial,
     Elect,
     Write,
     Reconnect,
@@ -158,10 +187,11 @@ struct Run {
     story: Option<Vec<String>>,
     /// The outcomes of crashing during the action, if a crash is allowed.
     crashes: Option<Vec<Outcome>>,
-    exits: [Option<Exit>; MACHINES],
+    /// Likewise, of pausing.
+    pauses: Option<Vec<Outcome>>,
+    callers_are_early: bool,
     is_earlier_release: bool,
     hides_other_clusters: bool,
-    has_started_all: bool,
 }
 
 impl Run {
@@ -171,19 +201,31 @@ impl Run {
         }
     }
 
+    fn branch(&self) -> Run {
+        Run {
+            world: self.world.clone(),
+            broken: self.broken,
+            story: self.story.clone(),
+            ..Run::default()
+        }
+    }
+
     fn may_crash(&mut self, m: usize) {
-        if let Some(crashes) = &mut self.crashes {
-            let mut run = Run {
-                world: self.world.clone(),
-                broken: self.broken,
-                story: self.story.clone(),
-                ..Run::default()
-            };
-            run.world.machines[m].process = None;
-            run.world.left.crashes -= 1;
-            say!(run, m, "crashes");
+        let Some(mut run) = self.crashes.is_some().then(|| self.branch()) else { return };
+        run.world.machines[m].process = None;
+        run.world.left.crashes -= 1;
+        say!(run, m, "crashes");
+        run.settle();
+        self.crashes.get_or_insert_default().push((run.world, run.story));
+    }
+
+    fn may_pause(&mut self, m: usize) {
+        if self.pauses.is_some() && self.world.machines[m].is_starting() {
+            let mut run = self.branch();
+            run.world.left.pauses -= 1;
+            say!(run, m, "is slow");
             run.settle();
-            crashes.push((run.world, run.story));
+            self.pauses.get_or_insert_default().push((run.world, run.story));
         }
     }
 
@@ -195,6 +237,11 @@ impl Run {
                 say!(self, m, "asks again{}", if took.is_zero() { "" } else { " for a long time" });
                 self.resume(m, took);
                 // Otherwise the duration of the last round would double the states.
+                self.resume(m, Duration::ZERO);
+            }
+            Action::Dial => {
+                say!(self, m, "is dialled");
+                self.callers_are_early = true;
                 self.resume(m, Duration::ZERO);
             }
             Action::Elect => self.elect(m, &self.world.electors(m)?),
@@ -255,6 +302,10 @@ impl Recovery {
             (Action::Start, own.is_used() && own.process.is_none()),
             (Action::Poll(Duration::ZERO), own.is_starting()),
             (Action::Poll(LONG), own.is_starting()),
+            (
+                Action::Dial,
+                own.is_starting() && !own.process.as_ref().is_some_and(Process::has_waited),
+            ),
             (Action::Elect, is_first()),
             (Action::Write, world.left.writes > 0 && own.raft().is_some_and(|it| it.leads)),
             (Action::Reconnect, own.is_cut_off),
@@ -271,10 +322,11 @@ impl Recovery {
             for action in self.choices(world, m) {
                 let mut run = self.run(world, tells);
                 run.crashes = (world.left.crashes > 0).then(Vec::new);
+                run.pauses = (world.left.pauses > 0).then(Vec::new);
                 if run.act(m, action).is_some() {
                     self.check_other_clusters(world, m, action, &mut run);
                     outcomes.push((run.world, run.story));
-                    outcomes.extend(run.crashes.unwrap_or_default());
+                    outcomes.extend(run.crashes.into_iter().chain(run.pauses).flatten());
                 }
             }
         }
@@ -296,17 +348,9 @@ impl Recovery {
         run.require(Promise::OtherClustersHaveNoEffect, is_same);
     }
 
-    /// Returns the run of a remedy that does not lead to service.
+    /// Returns the run in which an operator follows the messages, and a promise breaks.
     fn failed_remedy(&self, world: &World, tells: bool) -> Option<Run> {
-        let waiting = (0..MACHINES).filter_map(|m| Some((m, world.machines[m].reason()?)));
-        let mut choices = waiting.flat_map(|(m, reason)| {
-            let has_choice = matches!(reason, Wait::Conflict { .. } | Wait::Forked { .. });
-            [(m, true), (m, false)].into_iter().take(1 + usize::from(has_choice))
-        });
-        choices.find_map(|(m, keeps_own)| {
-            let mut run = self.run(world, tells);
-            (!run.is_cured(m, keeps_own) || run.world.ghost.violated.is_some()).then_some(run)
-        })
+        self.run(world, tells).try_remedies().err().map(|run| *run)
     }
 
     /// Tells how the checker got to the last of `worlds`, in numbered lines.
@@ -324,16 +368,7 @@ impl Recovery {
         let last = worlds.last().filter(|it| self.checks_remedies && it.ghost.violated.is_none());
         lines.extend(last.and_then(|it| self.failed_remedy(it, true)?.story));
         lines.iter().zip(1..).fold(String::new(), |mut text, (line, number)| {
-            // Bookkeeping matters only just before a crash or a violation.
-            let is_told = |(at, sentence): &(usize, &String)| {
-                let next = line.get(at + 1).map_or("", String::as_str);
-                !BOOKKEEPING.iter().any(|it| sentence.contains(it))
-                    || next.ends_with("crashes")
-                    || next.starts_with("This")
-            };
-            let told: Vec<_> =
-                line.iter().enumerate().filter(is_told).map(|it| it.1.as_str()).collect();
-            writeln!(text, "{number}. {}.", told.join(". ")).unwrap();
+            writeln!(text, "{number}. {}.", tell(line)).unwrap();
             text
         })
     }

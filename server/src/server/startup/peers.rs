@@ -6,7 +6,8 @@ use std::time::Duration;
 use mettle_core::command::MemberRecord;
 use mettle_core::consensus::types::NodeId;
 use mettle_core::identity::Identity;
-use mettle_core::peer::{Caller, Condition, History, PeerStatus, Position, Report, Roster};
+use mettle_core::peer::{Caller, Condition, History, PeerStatus, Position, Report, Roster, Stake};
+use mettle_core::remedy::ForceRefusal;
 
 use super::{Contact, Effect, Phase, Reply, Round, Startup};
 
@@ -24,7 +25,11 @@ pub(super) struct Peers {
     /// The replies with a status, by member.
     pub responses: BTreeMap<NodeId, Reply>,
     pub awaited_by: BTreeSet<NodeId>,
-    asked: BTreeSet<Contact>,
+    pub asked: BTreeSet<Contact>,
+    /// What a peer has shown that `--force-new-cluster` would destroy.
+    pub objection: Option<ForceRefusal>,
+    /// For how long a first start was put off to wait for callers.
+    pub delay: Duration,
     pub round: usize,
     pub took: Duration,
     pub waited: Duration,
@@ -120,10 +125,22 @@ impl Startup {
         let reported = self.own_rosters().flat_map(|(_, roster)| &roster.members);
         let mut contacts =
             self.contacts_of(self.members.iter().chain(reported), &self.peers.callers);
-        for url in &self.flags.other_urls {
+        // If this directory is in another member's machine, that member's directory may be in its own.
+        let is_misplaced =
+            owner_of(&self.members, &self.flags.urls).is_some_and(|owner| owner != self.id());
+        let own = self.members.iter().filter(|member| is_misplaced && member.id == self.id());
+        for url in self.flags.other_urls.iter().chain(own.flat_map(|member| &member.peer_urls)) {
             if contacts.iter().all(|it| it.url != *url) {
                 contacts.insert(Contact { url: url.clone(), id: None });
             }
+        }
+        // The members may all have moved, and a starting peer responds only under its own id.
+        let unlisted = self.flags.other_urls.iter().filter(|url| {
+            self.is_forcing() && self.members.iter().all(|member| !member.peer_urls.contains(url))
+        });
+        for url in unlisted {
+            let others = self.members.iter().filter(|member| member.id != self.id());
+            contacts.extend(others.map(|member| Contact { url: url.clone(), id: Some(member.id) }));
         }
         contacts
     }
@@ -196,7 +213,10 @@ impl Startup {
         };
         let (term, history) = (self.contents.term, self.contents.data.history.clone());
         let report = Report { condition, term, history, members: self.members.clone() };
-        self.emit([Effect::Show(self.record.identity, report)]);
+        // The flag has no effect on a directory without a WAL.
+        let is_forcing = self.is_forcing() && self.contents.log.is_read();
+        let stake = Stake { latest_write: self.contents.data.latest_write, is_forcing };
+        self.emit([Effect::Show(self.record.identity, report, stake)]);
     }
 
     /// Returns the responses of the members in this member's list.

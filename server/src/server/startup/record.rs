@@ -23,7 +23,7 @@ pub(in crate::server) struct Record {
     pub state: Option<StateFault>,
     /// `--force-new-cluster` was applied, and the member has not been started without the flag since.
     pub is_forced: bool,
-    /// The WAL's boot when the markers were written. Another one shows that an earlier release has run since.
+    /// The WAL's boot when the markers were written, or the one that was about to begin. A later one shows that an earlier release has run since.
     pub boot: BootId,
 }
 

@@ -146,15 +146,22 @@ impl Startup {
                 let forked = self.listed_responses().filter(|(_, it)| is_forked(it));
                 let peers: Vec<_> = forked.map(|(id, _)| id).collect();
                 let has_no_source = !peers.is_empty() && peers.len() + 1 >= self.members.len();
-                self.wait(if has_no_source { Wait::Forked { peers } } else { Wait::State });
+                self.wait(if has_no_source {
+                    Wait::Forked { peers, has_state: false }
+                } else {
+                    Wait::State
+                });
             }
         }
     }
 
     pub(super) fn repair_log(&mut self) {
         let silent = self.silent();
-        let reason =
-            if self.contents.is_sound { Wait::OldCopy { silent } } else { Wait::Log { silent } };
+        let reason = match self.record.phase {
+            Phase::Wiped => Wait::Wiped { silent },
+            _ if self.contents.is_sound => Wait::OldCopy { silent },
+            _ => Wait::Log { silent },
+        };
         let has_asked_all = self.listed_responses().count() + 1 >= self.members.len();
         match self.removed_by() {
             Some(_) if self.record.phase == Phase::Wiped && self.flags.joins => {
@@ -204,7 +211,12 @@ impl Startup {
     }
 
     pub(super) fn on_fetched(&mut self, snapshot: Option<Snapshot>) {
-        let Some(Snapshot { history, boot }) = snapshot else { return self.retry() };
+        let Some(Snapshot { history, boot, was_data_member }) = snapshot else {
+            return self.retry();
+        };
+        if was_data_member {
+            return self.exit(Exit::WasDataMember);
+        }
         let continues = history.committed.index >= self.contents.start
             && !self.contents.data.history.is_forked_from(&history);
         if let Some(boot) = boot.filter(|it| self.needs_log() && self.rejoin == Some(*it)) {

@@ -17,8 +17,8 @@ impl Startup {
     pub(super) fn begin_used(&mut self) {
         if self.flags.forces && !self.is_forcing() {
             tracing::warn!(
-                "ignoring --force-new-cluster: it was already applied, and takes effect again only after a start \
-                 without it"
+                "ignoring --force-new-cluster: it was already applied or refused, and takes effect again only after a \
+                 start without it"
             );
         }
         if !self.is_forcing() && self.halts_in_conflict() {
@@ -49,7 +49,9 @@ impl Startup {
         } else if self.is_lone_start() {
             // A learner that is down must not delay the only voter.
             self.await_callers(self.lone_contacts());
-        } else if self.is_forcing() || self.is_alone() {
+        } else if self.is_forcing() {
+            self.begin_force();
+        } else if self.is_alone() {
             self.await_callers(BTreeSet::new());
         } else if self.is_healthy() && self.is_in_place() {
             self.start();
@@ -74,16 +76,18 @@ impl Startup {
         {
             return;
         }
-        if let Some(expected) = self.url_owner() {
+        if let Some((identity, members, has_leader)) = self.replacement() {
+            return self.join(identity, members, has_leader);
+        }
+        let may_force = self.is_forcing() && !self.members.is_empty();
+        if let Some(expected) = self.url_owner().filter(|_| !may_force) {
             return self.exit(Exit::WrongMachine { expected, found: self.record.identity });
         }
-        if self.members.is_empty() {
+        if self.members.is_empty() && !(self.is_forcing() && self.contents.loss == Some(Loss::Log))
+        {
             let is_declared = self.flags.declared == Some(self.record.identity);
-            return self.wait_to_be_listed(if is_declared {
-                Wait::Cluster
-            } else {
-                Wait::IdMismatch
-            });
+            let reason = if is_declared { self.unlisted() } else { Wait::IdMismatch };
+            return self.wait_to_be_listed(reason);
         }
         match self.record.phase {
             _ if self.needs_state() => self.repair_state(),
@@ -128,7 +132,7 @@ impl Startup {
     }
 
     /// Returns the member that has the configured peer URLs, if this directory is another's and in the wrong machine.
-    fn url_owner(&self) -> Option<Identity> {
+    pub(super) fn url_owner(&self) -> Option<Identity> {
         if planted!("foreign_disk_accepted") {
             return None;
         }
@@ -174,46 +178,12 @@ impl Startup {
         self.boot(Boot::Again);
     }
 
-    fn force(&mut self) {
-        let is_running = |id: &NodeId| self.peers.responses.get(id).is_some_and(Reply::is_running);
-        let has_quorum = self.other_voters().filter(is_running).count() >= self.quorum();
-        let has_leader = self.is_served() || self.own_rosters().any(|(reply, _)| reply.has_leader);
-        let has_leader = if planted!("force_ignores_leader") { false } else { has_leader };
-        let logged = &self.contents.data.members;
-        let former = if logged.is_empty() { &self.record.founders } else { logged }.clone();
-        let own = former.iter().find(|it| it.id == self.id()).cloned();
-        let refusal = match own {
-            _ if !self.contents.is_sound => {
-                "the WAL is missing or damaged. Use the flag on another member, or save this member's data with \
-                 `mettled snapshot save --salvage` and restore that"
-            }
-            _ if has_quorum || has_leader => {
-                "the other members are running and have a quorum, so there would be two clusters. Stop them first, or \
-                 start without the flag"
-            }
-            _ if self.contents.data.removed.contains(&self.id()) => {
-                "this member was removed from the cluster, but still has its data. Save that with `mettled snapshot \
-                 save`, and restore the file if no other member has a higher revision"
-            }
-            Some(own) => {
-                tracing::warn!("--force-new-cluster: removing all other members from the cluster");
-                self.members = vec![MemberRecord { is_learner: false, ..own }];
-                self.record.phase = Phase::Active;
-                return self.boot(Boot::Force(former));
-            }
-            None => {
-                "this member has not received the cluster's data yet. Use the flag on another member"
-            }
-        };
-        self.exit(Exit::NotForced(refusal));
-    }
-
     fn start_unless_forked(&mut self) {
         let is_foreign =
             |id: &NodeId| self.peers.responses.get(id).is_some_and(|it| self.is_foreign(it));
         let peers: Vec<_> = self.other_voters().filter(is_foreign).collect();
         if self.voters().count() - peers.len() < self.quorum() {
-            self.wait(Wait::Forked { peers });
+            self.wait(Wait::Forked { peers, has_state: true });
         } else {
             self.start_unless_contradicted();
         }

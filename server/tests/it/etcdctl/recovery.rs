@@ -41,7 +41,7 @@ fn assert_conflict(cluster: &Cluster) {
     let addr = cluster.client_addr(0);
     let health = get(addr, "/health");
     assert!(
-        health.starts_with("HTTP/1.1 503") && health.contains("move this directory away"),
+        health.starts_with("HTTP/1.1 503") && health.contains("move this data directory away"),
         "{health}"
     );
     let metrics = cluster.metrics(0);
@@ -131,6 +131,36 @@ fn a_force_is_refused_beside_a_leader() {
 }
 
 #[test(needs(ETCDCTL), slow)]
+fn a_force_that_would_have_lost_a_write_does_not_apply_later() {
+    let mut cluster = Cluster::start(Binary::Mettled, 3);
+    cluster.stop(0);
+    cluster.start_member_with(0, &[FORCE]);
+    assert!(cluster.wait_for_exit(0).contains("is ignored from now on"));
+    until(&cluster, 1, "put k later", "OK");
+    (1..3).for_each(|n| cluster.kill(n));
+    cluster.start_member_with(0, &[FORCE]);
+    logs(&cluster, 0, "ignoring --force-new-cluster");
+    (1..3).for_each(|n| cluster.start_member(n));
+    until(&cluster, 0, "get k", "later");
+}
+
+#[test(needs(ETCDCTL), slow)]
+fn a_message_names_the_directories_that_its_remedy_moves() {
+    let mut cluster = Cluster::start_some(Binary::Mettled, 3, 2);
+    let wal_dir = cluster.path("wal-of-m3");
+    cluster.start_member_with(2, &["--wal-dir", &wal_dir]);
+    until(&cluster, 2, "put k v", "OK");
+    cluster.stop(2);
+    cluster.wipe(2);
+    std::fs::create_dir(cluster.data_dir(2)).unwrap();
+    cluster.start_member_with(2, &["--wal-dir", &wal_dir, FORCE]);
+    let log = cluster.wait_for_exit(2);
+    let paths =
+        format!("directory is {}, and its --wal-dir is {wal_dir}", cluster.data_dir(2).display());
+    assert!(log.contains(&paths), "{log}");
+}
+
+#[test(needs(ETCDCTL), slow)]
 fn a_forked_member_keeps_its_history_by_a_force() {
     let mut cluster = Cluster::start(Binary::Mettled, 3);
     let backup = cluster.path("backup.db");
@@ -144,7 +174,7 @@ fn a_forked_member_keeps_its_history_by_a_force() {
     }
     cluster.wait_until_serving();
     cluster.start_member(0);
-    logs(&cluster, 0, "stop them and use --force-new-cluster here");
+    logs(&cluster, 0, "To keep this member's history: stop all members");
     (0..3).for_each(|n| cluster.stop(n));
     cluster.start_member_with(0, &[FORCE]);
     until(&cluster, 0, "get k", "later");
@@ -173,17 +203,15 @@ fn an_existing_member_never_founds_a_cluster() {
     let dir = cluster.data_dir(0);
     std::fs::remove_dir_all(dir.join("wal")).unwrap();
     // Each round leaves the member with less evidence of its past.
-    for (file, error) in [
-        ("state.redb", "WAL was lost"),
-        ("members", "WAL was lost"),
-        ("identity", "has no member at"),
-    ] {
+    for file in ["state.redb", "members"] {
         std::fs::remove_file(dir.join(file)).unwrap();
         cluster.start_member_with(0, &["--initial-cluster-state=existing"]);
         let log = cluster.wait_for_exit(0);
-        let last = log.lines().last().unwrap();
-        assert!(last.contains(error), "without {file}: {log}");
+        assert!(log.lines().last().unwrap().contains("WAL was lost"), "without {file}: {log}");
     }
+    std::fs::remove_file(dir.join("identity")).unwrap();
+    cluster.start_member_with(0, &["--initial-cluster-state=existing"]);
+    logs(&cluster, 0, "existing never creates a cluster");
 }
 
 #[test(needs(ETCDCTL), slow)]
@@ -195,7 +223,7 @@ fn a_member_without_a_member_list_starts_with_its_original_flags() {
         std::fs::remove_file(cluster.data_dir(0).join(file)).unwrap();
     }
     cluster.start_member_with(0, &["--initial-cluster-token=typo"]);
-    logs(&cluster, 0, "Restart with the original --initial-cluster");
+    logs(&cluster, 0, "the stored ids do not match the flags");
     cluster.stop(0);
     (0..2).for_each(|n| cluster.start_member(n));
     until(&cluster, 0, "get k", "v");

@@ -3,6 +3,7 @@
 use super::EventLoop;
 use super::status::trace_message;
 use crate::consensus::types::Ready;
+use crate::node::integrity::latest_write_in;
 use crate::node::{Fatal, storage::applier, storage::sim_report, storage::wal_writer};
 
 impl EventLoop {
@@ -53,6 +54,9 @@ impl EventLoop {
         }
         if let Some(batch) = ready.append {
             sim_report::submitted(&batch);
+            if let Some(index) = latest_write_in(&batch.entries) {
+                self.node.shared.register.own().note_write(index);
+            }
             self.flow.backlog.writes(batch.token, &batch.entries);
             let _ = self.node.writer.send(wal_writer::Job::Append(batch));
         }

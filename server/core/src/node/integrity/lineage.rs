@@ -2,7 +2,7 @@
 //! reports to peers. Markers identify a term uniquely, so members can detect that their logs have diverged.
 
 use super::Integrity;
-use crate::command::{LeaderTerm, Lineage};
+use crate::command::{Command, LeaderTerm, Lineage};
 use crate::consensus::types::{Entry, Index, Message, MessageBody, Payload, Role};
 use crate::mvcc::Store;
 use crate::node::context::Context;
@@ -32,6 +32,12 @@ pub fn markers_in(entries: &[Entry]) -> impl Iterator<Item = Lineage> {
         Payload::Command(command) => Lineage::in_command(command),
         Payload::Empty | Payload::Membership { .. } => None,
     })
+}
+
+/// Returns the index of the last entry that is a client's write.
+pub fn latest_write_in(entries: &[Entry]) -> Option<Index> {
+    let is_write = |entry: &&Entry| matches!(&entry.payload, Payload::Command(command) if Command::is_client_write(command));
+    entries.iter().rfind(is_write).map(|entry| entry.index)
 }
 
 fn index_of(marker: &Lineage) -> Index {
@@ -74,6 +80,7 @@ impl Integrity {
     /// Reloads the committed marker after a snapshot has replaced the store.
     pub(crate) fn reset_markers(&mut self, node: &mut Context) {
         let installed = node.shared.store().lineage();
+        node.shared.register.own().note_write(node.shared.store().applied().index);
         // A later marker may have been committed while the snapshot was being installed.
         if index_of(&installed) >= index_of(&self.markers.committed) {
             self.markers.committed = installed;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::Integrity;
-use crate::consensus::types::{Message, MessageBody, NodeId};
+use crate::consensus::types::{Membership, Message, MessageBody, NodeId};
 use crate::log::log;
 use crate::node::context::Context;
 use crate::node::{Fatal, wait_reasons};
@@ -30,7 +30,7 @@ pub(crate) struct Quorum {
 
 /// Why a peer rejected this member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum RejectionCause {
+pub enum RejectionCause {
     Removed,
     Forked,
     /// The peer's information is out of date: a quorum has since accepted this member.
@@ -72,11 +72,36 @@ fn classify(
     }
 }
 
+impl RejectionCause {
+    /// Classifies the rejection of the member `own_id`, which has this history and incarnation.
+    pub fn of(
+        rejection: &Rejection,
+        theirs: Option<&History>,
+        (own_id, own, incarnation): (NodeId, &History, u64),
+        membership: &Membership,
+    ) -> RejectionCause {
+        match classify(own, incarnation, rejection.known, theirs) {
+            // The only voter always has a quorum, but its learner may hold writes that it has lost.
+            RejectionCause::Forked
+                if membership.voters == [own_id] && membership.learners.contains(&rejection.by) =>
+            {
+                RejectionCause::OldCopy
+            }
+            cause => cause,
+        }
+    }
+}
+
+/// Returns whether a member without a leader must stop, because so many voters have another history.
+pub fn is_outvoted(voters: usize, forked: usize) -> bool {
+    forked > 0 && voters - forked <= voters / 2
+}
+
 impl Integrity {
     pub(crate) fn on_refused(
         &mut self,
         node: &mut Context,
-        Rejection { by, why, known }: Rejection,
+        rejection: Rejection,
         theirs: Option<&History>,
     ) {
         // Already removed and shutting down: let the pending responses go out.
@@ -85,7 +110,10 @@ impl Integrity {
         }
         self.publish_history(node);
         let own = node.shared.register.own().report().history.clone();
-        match classify(&own, node.shared.beginning.life.incarnation, known, theirs) {
+        let member = (node.shared.identity.member_id, &own, node.shared.beginning.life.incarnation);
+        let cause = RejectionCause::of(&rejection, theirs, member, node.core.membership());
+        let Rejection { by, why, .. } = rejection;
+        match cause {
             // A local client requested the removal. Respond now, since this member will not receive the entry.
             RejectionCause::Removed if node.proposals.removed(node.shared.identity.member_id) => {
                 probe!("removed member answers before it ends");
@@ -94,13 +122,6 @@ impl Integrity {
             RejectionCause::Removed => node.ending = Some(Fatal::Removed { by }),
             RejectionCause::OldCopy => node.ending = Some(Fatal::Disowned { by, why }),
             RejectionCause::Outdated => {}
-            // The only voter always has a quorum, but its learner may hold writes that it has lost.
-            RejectionCause::Forked
-                if node.core.membership().voters == [node.shared.identity.member_id]
-                    && node.core.membership().learners.contains(&by) =>
-            {
-                node.ending = Some(Fatal::Disowned { by, why });
-            }
             RejectionCause::Forked => {
                 self.quorum.committed.remove(&by);
                 if self.quorum.forked.insert(by, node.shared.platform.clock.now()).is_none() {
@@ -117,7 +138,8 @@ impl Integrity {
     }
 
     pub(crate) fn on_committed(&mut self, node: &mut Context, member: NodeId, position: Position) {
-        if node.core.membership().voters.contains(&member) {
+        // A learner is a witness too.
+        if node.core.membership().everyone().contains(&member) {
             self.quorum.committed.insert(member, position);
         }
     }
@@ -160,7 +182,7 @@ impl Integrity {
         }
         let (own, voters) = (node.shared.identity.member_id, &node.core.membership().voters);
         let forked = voters.iter().filter(|id| self.is_forked(node, **id)).count();
-        if forked > 0 && voters.len() - forked <= voters.len() / 2 {
+        if is_outvoted(voters.len(), forked) {
             node.ending = Some(Fatal::Forked);
         }
         let since = *self.quorum.leaderless_since.get_or_insert(now);

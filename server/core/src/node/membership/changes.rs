@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 
-use super::Membership;
+use super::{Membership, may_rejoin};
 use crate::command::{Command, MemberChange, MemberChangeKind, ProposalId, Rejoin};
 use crate::config::is_secure;
 use crate::consensus::MembershipChange;
@@ -238,7 +238,9 @@ impl Membership {
 
     /// Handles a rejoin request from a member that has lost its WAL. The member repeats it until it is readmitted.
     pub(crate) fn on_rejoins(&mut self, node: &mut Context, rejoin: Rejoin) {
-        if self.rejoins.silence(rejoin.member) < node.liveness_timeout_ticks() {
+        if !may_rejoin(node.core.membership(), rejoin)
+            || self.rejoins.silence(rejoin.member) < node.liveness_timeout_ticks()
+        {
             return;
         }
         // Without a quorum the entry would stay in the log. If the member got its WAL back, it would help to commit the

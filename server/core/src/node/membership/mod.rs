@@ -14,6 +14,7 @@ use self::changes::Changes;
 use self::copies::CopyMonitor;
 use self::learner_promotion::Promoter;
 use self::rejoin::Admissions;
+pub use self::rejoin::may_rejoin;
 
 /// The event loop's state for membership changes, learner promotions and rejoins.
 #[derive(Default)]

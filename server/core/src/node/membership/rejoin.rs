@@ -15,6 +15,12 @@ use crate::node::event::{NodeError, Proposal};
 
 type Answer = oneshot::Receiver<Result<Result<Applied, Rejected>, NodeError>>;
 
+/// Returns whether a leader may propose a rejoin. A cluster that was restored with its former id has never heard of
+/// some former members, and so has not removed them either.
+pub fn may_rejoin(membership: &Membership, rejoin: Rejoin) -> bool {
+    membership.everyone().contains(&rejoin.member)
+}
+
 /// The leader's pending rejoin proposals, and when it last received a message from each member.
 #[derive(Default)]
 pub(crate) struct Admissions {

@@ -52,11 +52,9 @@ fn the_log_of_another_member_is_refused() {
     let (disk, _) = small_log();
     let other = Identity { member_id: 0x77, ..IDENTITY };
     let opened = now(Wal::open(Arc::new(disk), "wal", other, Options::default()));
-    let expected = expect![
-        "WAL: wal/0000000000000001.wal belongs to member 3e of cluster c1, but this is member \
-         77 of cluster c1; check the data directory, the initial cluster and the cluster token"
-    ];
-    expected.assert_eq(&opened.err().unwrap().to_string());
+    let message = opened.err().unwrap().to_string();
+    let finding = "WAL: wal/0000000000000001.wal belongs to member 3e of cluster c1, but this is member 77 of cluster c1.";
+    assert!(message.starts_with(finding), "{message}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! A data directory, and what `data_dir::list` and `contents::examine` make of it.
+//! A data directory, and what `data_dir::list` and `contents::examine` make of it. `real_disk` holds it to them.
 
 use mettle_core::consensus::types::NodeId;
 use mettle_core::identity::BootId;
@@ -7,7 +7,7 @@ use mettle_core::node::membership::members_file::MembersFile;
 use mettle_core::peer::History;
 
 use super::log::{Ids, Keyed, Log, Member, Writes, identity, records};
-use crate::server::startup::{Contents, Data, Files, Marker, Part, Reading, Record};
+use crate::server::startup::{Contents, Data, Files, Marker, Misfit, Part, Reading, Record};
 
 #[derive(Clone, Debug, Default, Hash, PartialEq)]
 pub(super) struct Disk {
@@ -17,6 +17,8 @@ pub(super) struct Disk {
     pub members: Option<Keyed<Listing>>,
     pub met: Vec<(NodeId, BootId)>,
     pub wal: Option<Wal>,
+    /// A WAL whose disk may still be mounted.
+    pub unmounted: Option<Wal>,
     pub store: Option<Store>,
     /// The writes in the WAL and in the store of each subdirectory of `set-aside/`.
     pub set_aside: Vec<[Option<Writes>; 2]>,
@@ -25,8 +27,12 @@ pub(super) struct Disk {
     pub held: Option<Ids>,
     /// Ghost state: a process has announced a conflict under its own cluster id, and no operator has ended it.
     pub is_contradicted: bool,
-    /// Ghost state: the member was removed before the run began, in a history that the cluster may have lost.
-    pub was_removed: bool,
+    /// Ghost state: a process has been told that the member's disk was wiped.
+    pub knows_of_wipe: bool,
+    /// Ghost state: the writes at stake since a force was refused, if the flag has been set ever since.
+    pub warned_of: Writes,
+    /// Ghost state: the machine that the directory was taken from.
+    pub home: Option<usize>,
 }
 
 /// The `members` file.
@@ -47,7 +53,7 @@ pub(super) struct Wal {
     pub log: Log,
     /// It does not open, but salvage can still read its writes.
     pub is_damaged: bool,
-    /// Ghost state: the member has promised more than this WAL shows.
+    /// Ghost state: the member has promised more than this WAL shows, and has not been told so.
     pub forgot: Option<Forgetting>,
 }
 
@@ -64,6 +70,14 @@ pub(super) struct Store {
     /// Nothing has been applied since it came from a snapshot.
     pub is_installed: bool,
     pub is_damaged: bool,
+    /// It is an arbiter's.
+    pub is_keyless: bool,
+}
+
+impl Store {
+    pub(super) fn writes(&self) -> Writes {
+        if self.is_keyless { 0 } else { self.log.writes }
+    }
 }
 
 pub(super) fn bits(markers: impl IntoIterator<Item = Marker>) -> u16 {
@@ -79,8 +93,7 @@ impl Wal {
 impl Disk {
     /// Returns the writes that any tool could still read here.
     pub(super) fn copies(&self) -> Writes {
-        let live =
-            [self.wal.as_ref().map(Wal::writes), self.store.as_ref().map(|it| it.log.writes)];
+        let live = [self.wal.as_ref().map(Wal::writes), self.store.as_ref().map(Store::writes)];
         self.set_aside.iter().flatten().chain(&live).flatten().fold(0, |all, it| all | it)
     }
 
@@ -124,10 +137,12 @@ impl Disk {
     }
 
     /// Makes the changes of opening both parts together: creates the store, and records an installed snapshot.
-    pub(super) fn reconcile(&mut self) {
+    pub(super) fn reconcile(&mut self, is_keyless: bool) {
         let Some(owner) = self.readable_wal().map(|it| it.owner) else { return };
-        let log = self.store.get_or_insert_with(|| Store { owner, ..Store::default() }).log.clone();
-        let is_sound = self.loss().is_none();
+        let store =
+            self.store.get_or_insert_with(|| Store { owner, is_keyless, ..Store::default() });
+        let log = store.log.clone();
+        let is_sound = store.is_keyless == is_keyless && self.loss().is_none();
         if let Some(wal) = self.wal.as_mut().filter(|it| is_sound && it.log.index() < log.index()) {
             wal.term = wal.term.max(log.last().term);
             (wal.start, wal.log) = (log.clone(), log);
@@ -135,17 +150,37 @@ impl Disk {
     }
 
     /// Returns `None` if a file belongs to another member.
-    pub(super) fn contents(&self, ids: Ids, reading: Reading) -> Option<Contents> {
+    pub(super) fn contents(
+        &self,
+        ids: Ids,
+        reading: Reading,
+        is_arbiter: bool,
+    ) -> Option<Contents> {
         let opened = self.wal.as_ref().filter(|_| reading != Reading::StateOnly);
         let store = self.store.as_ref().filter(|it| !it.is_damaged);
         if opened.is_some_and(|it| it.owner != ids) || store.is_some_and(|it| it.owner != ids) {
             return None;
         }
         let mut contents = Contents { loss: Some(Loss::Log), ..Contents::default() };
+        if let Some(store) = store {
+            let log = opened.and(self.readable_wal()).map_or(&store.log, |wal| &wal.log);
+            contents.was_data_member = store.is_keyless && log.data_members.contains(&ids.1);
+            contents.misfit = match (store.is_keyless, is_arbiter) {
+                (true, false) => Some(Misfit::ArbiterStore { is_empty: store.log.index() == 0 }),
+                (false, true) => Some(Misfit::DataStore),
+                _ => None,
+            };
+        }
         if let Some(store) = store.filter(|it| it.log.index() > 0) {
             contents.state = Part::Read(store.log.history.clone());
-            let Data { history, has_writes, .. } = store.log.data();
-            contents.data = Data { history, has_writes, ..Data::default() };
+            let has_writes = store.writes() != 0;
+            let latest_write = if has_writes { store.log.index() } else { 0 };
+            contents.data = Data {
+                history: store.log.history.clone(),
+                has_writes,
+                latest_write,
+                ..Data::default()
+            };
         } else if self.store.is_some() && store.is_none() {
             contents.state = Part::Unreadable;
         }
@@ -159,7 +194,14 @@ impl Disk {
         let has_lineage = history.lineage.tenures.last().is_some_and(|it| it.index > start)
             || store.is_some_and(|it| it.log.index() >= start);
         contents.data.history = if has_lineage { history.clone() } else { History::default() };
-        contents.data.has_writes |= wal.writes() != 0;
+        let Data { has_writes, latest_write, .. } = &mut contents.data;
+        if wal.log.index() > start && wal.log.index() >= *latest_write {
+            *latest_write = start.min(*latest_write);
+        }
+        if wal.writes() != 0 {
+            *has_writes = true;
+            *latest_write = wal.log.latest_write.max(*latest_write);
+        }
         contents.log = Part::Read(contents.data.history.clone());
         (contents.boot, contents.term, contents.start) = (wal.boot, wal.term, start);
         if wal.log.founders.0 > start {
@@ -171,7 +213,8 @@ impl Disk {
             contents.is_sound = contents.loss.is_none();
         }
         if contents.is_sound {
-            contents.data = wal.log.data();
+            let Data { has_writes, latest_write, .. } = contents.data;
+            contents.data = Data { has_writes, latest_write, ..wal.log.data() };
         }
         Some(contents)
     }

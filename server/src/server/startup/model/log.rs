@@ -6,7 +6,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use mettle_core::command::{LeaderTerm, Lineage, MemberRecord};
-use mettle_core::consensus::types::NodeId;
+use mettle_core::consensus::types::{Membership, NodeId};
 use mettle_core::identity::{BootId, Identity};
 use mettle_core::peer::{History, Position};
 
@@ -107,6 +107,15 @@ pub(super) fn voters(members: &[Member]) -> impl Iterator<Item = NodeId> {
     members.iter().filter(|it| !it.is_learner).map(|it| it.id)
 }
 
+pub(super) fn membership(members: &[Member]) -> Membership {
+    let learners = members.iter().filter(|member| member.is_learner).map(|member| member.id);
+    Membership {
+        voters: voters(members).collect(),
+        learners: learners.collect(),
+        ..Membership::default()
+    }
+}
+
 /// A boot, and a number that differs between the processes that share it through a copied directory.
 pub(super) type Life = (BootId, u8);
 
@@ -115,12 +124,16 @@ pub(super) type Life = (BootId, u8);
 pub(super) struct Entries {
     pub history: History,
     pub writes: Writes,
+    /// The index of the latest write.
+    pub latest_write: u64,
     /// Empty if the membership has never changed.
     pub members: Vec<Member>,
     pub removed: Vec<NodeId>,
     /// The index of the first membership change, and the members before it.
     pub founders: (u64, Vec<Member>),
     pub lives: Vec<(NodeId, Life)>,
+    /// The members that have published client URLs.
+    pub data_members: Vec<NodeId>,
 }
 
 pub(super) type Log = Keyed<Entries>;
@@ -131,8 +144,9 @@ impl Hash for Entries {
         for it in &lineage.tenures {
             (it.term, it.index, it.nonce, it.is_forced).hash(hasher);
         }
-        (lineage.origin, last.term, last.index, self.writes).hash(hasher);
-        (&self.members, &self.removed, &self.founders, &self.lives).hash(hasher);
+        (lineage.origin, last.term, last.index, self.writes, self.latest_write).hash(hasher);
+        (&self.members, &self.removed, &self.founders, &self.lives, &self.data_members)
+            .hash(hasher);
     }
 }
 
@@ -187,8 +201,11 @@ impl Entries {
         })
     }
 
-    pub(super) fn with_life(&self, member: NodeId, life: Life) -> Log {
+    pub(super) fn with_life(&self, member: NodeId, life: Life, has_client_urls: bool) -> Log {
         self.with(|next| {
+            if let (true, Err(at)) = (has_client_urls, next.data_members.binary_search(&member)) {
+                next.data_members.insert(at, member);
+            }
             next.lives.retain(|it| it.0 != member);
             next.lives.push((member, life));
             next.lives.sort_by_key(|it| it.0);
@@ -201,6 +218,7 @@ impl Entries {
             members: records(&self.members),
             removed: self.removed.iter().copied().collect(),
             has_writes: self.writes != 0,
+            latest_write: self.latest_write,
         }
     }
 }

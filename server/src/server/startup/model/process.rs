@@ -1,4 +1,4 @@
-//! The model's driver: feeds the real [`Startup::step`], and carries out its effects in the order of `data_dir`.
+//! The model's driver: feeds the real [`Startup::step`], and carries out its effects.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -6,27 +6,24 @@ use std::hash::Hash;
 use std::time::Duration;
 
 use mettle_core::config::cluster_id;
-use mettle_core::consensus::types::NodeId;
-use mettle_core::identity::BootId;
+use mettle_core::consensus::types::{MemberKind, NodeId};
 use mettle_core::node::integrity::repair_stats::RepairMethod;
+use mettle_core::peer::{BootState, PeerState};
 
-use super::disk::{Disk, Forgetting, Listing, Store, Wal, bits};
+use super::disk::Store;
 use super::log::{
-    Ids, Keyed, Life, Log, Member, identity, ids, key, members, records, url, url_number,
+    Ids, Keyed, Life, Log, Member, Writes, identity, ids, key, members, records, url, url_number,
 };
-use super::properties::Promise;
 use super::rules::Rule;
-use super::{Run, say};
+use super::{Machine, Run, say};
 use crate::server::startup::{
-    Boot, ClusterView, Contact, Effect, Event, Failure, Flags, Reading, Record, Snapshot, Startup,
+    ClusterView, Contact, Effect, Event, Exit, Failure, Flags, Reading, Snapshot, Startup,
 };
 
 /// Longer than every timer of startup.
 pub(super) const LONG: Duration = Duration::from_mins(1);
 /// Each machine has this many incarnations to itself.
 pub(super) const INCARNATIONS: u64 = 100;
-/// More new WALs on one machine than any run has incidents and crashes.
-const FIRST_STARTS_MAX: u64 = 8;
 /// The memo of steps is emptied at this size, to bound its memory.
 const MEMO_MAX: usize = 200_000;
 
@@ -38,6 +35,7 @@ pub(super) struct Options {
     pub listed: Vec<u8>,
     pub joins: bool,
     pub forces: bool,
+    pub is_arbiter: bool,
 }
 
 impl Options {
@@ -47,6 +45,15 @@ impl Options {
 
     pub(super) fn ids(&self) -> Ids {
         (cluster_id(self.listed.iter().map(|&url| url.into()).collect()), self.url.into())
+    }
+
+    /// A restore refuses these flags.
+    pub(super) fn is_lone_arbiter(&self) -> bool {
+        self.is_arbiter && self.listed.len() == 1
+    }
+
+    pub(super) fn kind(&self) -> MemberKind {
+        if self.is_arbiter { MemberKind::Arbiter } else { MemberKind::Data }
     }
 
     pub(super) fn flags(&self, incarnation: u64) -> Flags {
@@ -63,6 +70,7 @@ impl Options {
             founders: records(&self.founders()),
             joins: self.joins,
             forces: self.forces,
+            kind: self.kind(),
             dial_period: Duration::from_millis(400),
             election_timeout: Duration::from_secs(1),
             incarnation,
@@ -92,8 +100,26 @@ pub(super) struct Process {
     /// The latest `Wait` or `Halt`.
     pub said: Option<Keyed<Effect>>,
     pub raft: Option<Raft>,
-    /// Ghost state: a peer with the same cluster id and a leader has answered or dialled.
-    pub has_seen_leader: bool,
+    pub sight: Sight,
+}
+
+impl Process {
+    /// Returns whether any time has passed in which a peer had to dial.
+    pub(super) fn has_waited(&self) -> bool {
+        !self.step.startup.peers.waited.is_zero()
+    }
+}
+
+/// Ghost state: what a process with `--force-new-cluster` could know of its cluster.
+#[derive(Clone, Copy, Debug, Default, Hash, PartialEq)]
+pub(super) struct Sight {
+    /// A peer with a leader was reachable in its latest round.
+    pub has_leader: bool,
+    /// The writes of the peers that were reachable then.
+    pub writes: Writes,
+    /// No machine was cut off in that round.
+    pub is_complete: bool,
+    pub has_forced: bool,
 }
 
 /// What a member keeps in memory while it takes part in Raft.
@@ -101,14 +127,14 @@ pub(super) struct Process {
 pub(super) struct Raft {
     pub ids: Ids,
     pub life: Life,
+    pub beginning: BootState,
     pub founders: Vec<Member>,
     pub members: Vec<Member>,
     pub leads: bool,
     pub has_leader: bool,
     /// After resuming from an old copy: the term and index below which it votes for no log.
     pub floor: Option<(u64, u64)>,
-    /// Each peer's latest boot, and the term and index that it has acknowledged.
-    pub heard: BTreeMap<NodeId, (Life, (u64, u64))>,
+    pub met: BTreeMap<NodeId, PeerState>,
     pub awaited: Vec<NodeId>,
 }
 
@@ -132,13 +158,13 @@ fn memoised(input: impl Hash, step: impl FnOnce() -> (Startup, Vec<Effect>)) -> 
 
 /// What one uninterrupted run of a process carries from effect to effect.
 #[derive(Default)]
-struct Turn {
-    took: Duration,
+pub(super) struct Turn {
+    pub took: Duration,
     /// Stands for the round's number, which only chooses among sources.
-    fetches: usize,
-    fetched: Option<Store>,
-    floor: Option<(u64, u64)>,
-    ids: Ids,
+    pub fetches: usize,
+    pub fetched: Option<Store>,
+    pub floor: Option<(u64, u64)>,
+    pub ids: Ids,
 }
 
 impl Run {
@@ -146,12 +172,18 @@ impl Run {
         let machine = &mut self.world.machines[m];
         let (mut options, incarnation) = (machine.options.clone(), machine.incarnation);
         options.joins &= self.broken != Some(Rule::ExistingNeverFounds);
-        let step = memoised((&options, incarnation), || {
-            (Startup::new(options.flags(incarnation)), vec![Effect::List])
+        let broken = self.broken;
+        let step = memoised((&options, incarnation, broken), || {
+            let mut flags = options.flags(incarnation);
+            broken.inspect(|rule| rule.distort_flags(&mut flags));
+            (Startup::new(flags), vec![Effect::List])
         });
-        machine.process =
-            Some(Process { step, shown: None, said: None, raft: None, has_seen_leader: false });
-        self.exits[m] = None;
+        let sight = Sight::default();
+        machine.process = Some(Process { step, shown: None, said: None, raft: None, sight });
+        machine.exit = None;
+        if !options.forces {
+            machine.disk.warned_of = 0;
+        }
         say!(self, m, "starts");
         self.resume(m, Duration::ZERO);
     }
@@ -172,6 +204,15 @@ impl Run {
             failure.map_or(Event::CaughtUp, |it| Event::Failed(it, Some(log.data())))
         });
         self.drive(m, step, 0, Duration::ZERO);
+        let own = &mut self.world.machines[m];
+        match failure {
+            Some(Failure::OldCopy(_)) => own.wal_mut().forgot = None,
+            // The driver exits with the error that it was given.
+            Some(Failure::Removed) => {
+                own.exit = Some(Keyed::by_text(Effect::Exit(Exit::Removed(0))));
+            }
+            _ => {}
+        }
     }
 
     fn drive(&mut self, m: usize, mut step: Keyed<Step>, mut from: usize, took: Duration) {
@@ -187,6 +228,9 @@ impl Run {
             }
             seen.push(step.0);
             assert!(seen.len() < 100, "a process never comes to rest: {last:?}");
+            if matches!(**last, Effect::Survey { .. } | Effect::Boot(..)) && seen.len() > 1 {
+                self.may_pause(m);
+            }
             let Some(next) = self.answer(m, last, &mut turn) else { return };
             (step, from) = (next, 0);
         }
@@ -212,7 +256,8 @@ impl Run {
 
     /// Carries out the last effect of a step. Returns the next step, unless the process ends or blocks.
     fn answer(&mut self, m: usize, effect: &Keyed<Effect>, turn: &mut Turn) -> Option<Keyed<Step>> {
-        let disk = &mut self.world.machines[m].disk;
+        let Machine { disk, options: Options { is_arbiter, .. }, .. } = &mut self.world.machines[m];
+        let is_arbiter = *is_arbiter;
         Some(match &**effect {
             Effect::List => {
                 let mut disk = disk.clone();
@@ -231,11 +276,11 @@ impl Run {
             }
             Effect::Open(identity, reading) => {
                 if *reading == Reading::Together {
-                    disk.reconcile();
+                    disk.reconcile(is_arbiter);
                 }
                 let disk = &self.world.machines[m].disk;
                 self.step(m, (effect, &disk.wal, &disk.store), || {
-                    let contents = disk.contents(ids(*identity), *reading);
+                    let contents = disk.contents(ids(*identity), *reading, is_arbiter);
                     contents.map_or(Event::Failed(Failure::Other, None), Event::Opened)
                 })
             }
@@ -263,8 +308,11 @@ impl Run {
             }
             Effect::Exit(exit) => {
                 self.check_exit(m, exit);
-                self.world.machines[m].process = None;
-                self.exits[m] = Some(exit.clone());
+                let own = &mut self.world.machines[m];
+                own.process = None;
+                let restarts =
+                    matches!(exit, Exit::Restart | Exit::Wiped(..) | Exit::Contradicted(_));
+                own.exit = (!restarts).then(|| effect.clone());
                 return None;
             }
             effect => panic!("a step ends with {effect:?}, which yields no event"),
@@ -274,171 +322,50 @@ impl Run {
     fn fetch(&mut self, m: usize, from: &Contact, turn: &mut Turn) -> Keyed<Step> {
         let owner = ids(self.process(m).step.startup.record.identity);
         let log = self.state_at(m, url_number(&from.url), (owner.0, from.id.unwrap_or(0)));
-        turn.fetched =
-            log.clone().map(|log| Store { owner, log, is_installed: true, is_damaged: false });
+        let is_keyless = self.world.machines[m].options.is_arbiter;
+        turn.fetched = log.clone().map(|log| Store {
+            owner,
+            log,
+            is_installed: true,
+            is_damaged: false,
+            is_keyless,
+        });
         turn.fetches += 1;
         let snapshot = |it: &Log| Snapshot {
             history: it.history.clone(),
             boot: it.life(owner.1).map(|it| it.0),
+            was_data_member: is_keyless && it.data_members.contains(&owner.1),
         };
         self.step(m, ("fetch", &log), || Event::Fetched(log.as_ref().map(snapshot)))
     }
 
     fn perform(&mut self, m: usize, effect: &Keyed<Effect>, turn: &mut Turn) {
         match &**effect {
-            Effect::Save(record) => self.save(m, record),
-            Effect::SaveMembers(file) => {
-                let ids = ids(file.identity.expect("this release names the owner"));
-                let listing = Listing {
-                    ids,
-                    founders: members(&file.founders),
-                    members: members(&file.members),
-                };
-                self.write(m, "writes its members file", |it| {
-                    it.members = Some(Keyed::new(listing));
-                });
-            }
-            Effect::SetAside { slot, with_log } => self.set_aside(m, usize::from(*slot), *with_log),
-            Effect::RemoveState => self.write(m, "removes its store", |it| it.store = None),
-            Effect::InstallState => {
-                let store = turn.fetched.take().expect("a snapshot was fetched");
-                self.write(m, "installs a peer's state", |it| it.store = Some(store));
-            }
-            Effect::BeginLog(boot, start) => {
-                let store = self.world.machines[m].disk.store.clone().expect("it was installed");
-                let mut wal = Wal { owner: store.owner, ..Wal::default() };
-                self.write(m, "removes its WAL", |it| it.wal = None);
-                self.write(m, "creates a WAL", |it| it.wal = Some(wal.clone()));
-                wal.boot = *boot;
-                self.write(m, "begins a new incarnation", |it| it.wal = Some(wal.clone()));
-                (wal.term, wal.start, wal.log) = (start.term, store.log.clone(), store.log);
-                self.write(m, "starts its WAL after that state", |it| it.wal = Some(wal));
-            }
-            Effect::Erase => {
-                self.world.machines[m].disk.is_contradicted = false;
-                self.write(m, "erases its store", |it| it.store = None);
-                self.write(m, "erases its WAL", |it| it.wal = None);
-                self.write(m, "erases its members file", |it| it.members = None);
-                self.write(m, "erases its met file", |it| it.met.clear());
-                self.remove_markers(m, 0);
-                self.write(m, "erases its record", |it| it.record = None);
-            }
             Effect::Show(..) => self.process(m).shown = Some(effect.clone()),
             Effect::Wait(_) => self.explain(m, effect),
             Effect::Sleep(_) | Effect::Repaired(_) => {}
             Effect::Serve(ClusterView { identity, founders, members: listed }) => {
-                let life = (self.world.machines[m].wal().boot, self.world.ghost.copies_used);
+                let wal = self.world.machines[m].wal();
+                let life = (wal.boot, self.world.ghost.copies_used);
+                let beginning =
+                    BootState { life: wal.boot, term: wal.term, last_index: wal.log.index() };
                 let (ids, founders, members) = (ids(*identity), members(founders), members(listed));
-                let raft =
-                    Raft { ids, life, founders, members, floor: turn.floor, ..Raft::default() };
+                let raft = Raft {
+                    ids,
+                    life,
+                    beginning,
+                    founders,
+                    members,
+                    floor: turn.floor,
+                    ..Raft::default()
+                };
                 let process = self.process(m);
                 (process.raft, process.shown, process.said) = (Some(raft), None, None);
-                process.has_seen_leader = false;
+                process.sight = Sight { has_leader: false, writes: 0, ..process.sight };
                 say!(self, m, "takes part in Raft");
-                self.require(Promise::ConflictLasts, !self.world.machines[m].disk.is_contradicted);
+                self.check_start(m);
             }
-            effect => panic!("{effect:?} yields an event, but is not the last effect"),
-        }
-    }
-
-    fn save(&mut self, m: usize, record: &Record) {
-        let wanted = bits(record.markers());
-        self.remove_markers(m, wanted);
-        if !self.is_earlier_release {
-            let what = self
-                .story
-                .as_ref()
-                .map(|_| format!("records the phase {}", super::name(&record.phase)));
-            self.write(m, &what.unwrap_or_default(), |it| {
-                it.record = Some(Keyed::by_text(record.clone()));
-            });
-        }
-        for bit in (0..9).map(|it| 1 << it).filter(|bit| wanted & bit != 0) {
-            self.write(m, "creates a marker", |it| it.markers |= bit);
-        }
-    }
-
-    fn remove_markers(&mut self, m: usize, kept: u16) {
-        let unwanted = self.world.machines[m].disk.markers & !kept;
-        for bit in (0..9).rev().map(|it| 1 << it).filter(|bit| unwanted & bit != 0) {
-            self.write(m, "removes a marker", |it| it.markers &= !bit);
-        }
-    }
-
-    fn set_aside(&mut self, m: usize, slot: usize, with_log: bool) {
-        let disk = &self.world.machines[m].disk;
-        let is_complete = disk.set_aside.get(slot - 1).is_some_and(|it| it[1].is_some());
-        let slot = if is_complete { disk.set_aside.len() } else { slot - 1 };
-        let deletes = self.broken == Some(Rule::UnreadFilesAreSetAside);
-        let keep = |disk: &mut Disk, part: usize, writes| {
-            if let Some(writes) = Option::filter(writes, |_| !deletes) {
-                disk.set_aside.resize(disk.set_aside.len().max(slot + 1), [None; 2]);
-                disk.set_aside[slot][part] = Some(writes);
-            }
-        };
-        if with_log {
-            self.write(m, if deletes { "deletes its WAL" } else { "sets its WAL aside" }, |disk| {
-                let writes = disk.wal.take().map(|it| it.writes());
-                keep(disk, 0, writes);
-            });
-        }
-        self.write(m, if deletes { "deletes its store" } else { "sets its store aside" }, |disk| {
-            let writes = disk.store.take().map(|it| it.log.writes);
-            keep(disk, 1, writes);
-        });
-    }
-
-    /// Imitates `Driver::boot` and `Opened::boot`.
-    fn boot(&mut self, m: usize, how: &Boot, turn: &mut Turn) -> BootId {
-        let owner = turn.ids;
-        if *how == Boot::First {
-            let forgot = self.world.ghost.has_run.contains(&owner).then_some(Forgetting::Empty);
-            let fresh = Wal { owner, forgot, ..Wal::default() };
-            self.write(m, "creates a WAL", |it| it.wal = it.wal.take().or(Some(fresh)));
-            let empty = Store { owner, ..Store::default() };
-            self.write(m, "creates a store", |it| it.store = it.store.take().or(Some(empty)));
-        }
-        let mut wal = self.world.machines[m].wal().clone();
-        let mut boot = wal.boot;
-        match how {
-            Boot::First | Boot::Again => {}
-            Boot::Force(former) => {
-                let (former, nonce) =
-                    (members(former), key((boot, m, self.world.ghost.copies_used)));
-                (wal.term, wal.forgot) = (wal.term + 1, None);
-                wal.log = wal.log.with_marker(wal.term, nonce, true);
-                if let Some(own) = former.iter().find(|it| it.id == owner.1 && former.len() > 1) {
-                    wal.log =
-                        wal.log.with_members(&former, vec![Member { is_learner: false, ..*own }]);
-                }
-                say!(self, m, "applies the force");
-                self.check_force(m, &wal);
-                self.write(m, "writes that to its WAL file", |it| it.wal = Some(wal.clone()));
-            }
-            Boot::Resume { floor, term, disks_lost } => {
-                boot.boot = (boot.disks_lost().max(*disks_lost) + 2) << 32;
-                (turn.floor, wal.term) = (Some((floor.term, floor.index)), wal.term.max(*term) + 1);
-                self.write(m, "resumes from its old copy", |it| it.wal = Some(wal.clone()));
-            }
-        }
-        if boot.incarnation == 0 {
-            boot.incarnation = self.world.machines[m].incarnation;
-            self.world.machines[m].incarnation += 1;
-            self.require(Promise::ErasingEnds, boot.incarnation % INCARNATIONS < FIRST_STARTS_MAX);
-        }
-        wal.boot = BootId { boot: boot.boot + 1, ..boot };
-        self.write(m, "records its boot", |it| it.wal = Some(wal));
-        self.world.machines[m].wal().boot
-    }
-
-    /// Makes one durable change, after which the process may crash.
-    fn write(&mut self, m: usize, what: &str, change: impl FnOnce(&mut Disk)) {
-        let (before, copies) = (self.world.machines[m].disk.clone(), self.world.copies());
-        change(&mut self.world.machines[m].disk);
-        if before != self.world.machines[m].disk {
-            say!(self, m, "{what}");
-            self.check_write(m, &before, copies);
-            self.may_crash(m);
+            effect => self.change_files(m, effect, turn),
         }
     }
 

@@ -1,6 +1,9 @@
 //! The safety properties and their assumptions. They read the ghost state, never the decision's.
 
+use std::collections::BTreeMap;
+
 use mettle_core::node::wait_reasons::Wait;
+use mettle_core::remedy::ForceRefusal;
 
 use super::disk::{Disk, Forgetting, Wal};
 use super::log::{Ids, Keyed, Log, Writes, ids, voters};
@@ -19,6 +22,22 @@ pub(super) enum Promise {
     ConflictLasts,
     /// No force applies after a peer with a leader has responded or dialled.
     NoForceBesideALeader,
+    /// No force loses a write that a reachable peer holds, or that a cluster which has refused it acknowledged.
+    ForceKeepsReachableWrites,
+    /// Two members that can reach each other do not both apply a force.
+    OneForceAtATime,
+    /// A member whose flags name a new cluster of several does not join the one that had its address.
+    NewClusterIsSeparate,
+    /// A cluster readmits only its own members.
+    OnlyMembersRejoin,
+    /// A data member never runs as an arbiter.
+    KindIsKept,
+    /// Each step of a printed remedy succeeds. One that discards writes leaves its member serving.
+    RemedyWorks,
+    /// No remedy loses more writes than its message says.
+    RemedyLosesWhatItSays,
+    /// Once all members run and can reach each other, every wait ends, by itself or by a remedy that is printed for it.
+    WaitsHaveARemedy,
     /// Members that were all started with `existing` never elect a first leader.
     ExistingNeverFounds,
     /// No member gives up while a reachable peer could repair it or tell it of its removal.
@@ -40,7 +59,8 @@ pub(super) enum Assumption {
     WitnessIsReachable,
     /// An added member does not lose its disk while no witness is reachable and a voter has never seen it.
     AddedMemberWasSeen,
-    /// The members that a force leaves out stay stopped, or reach the forced member before they lead.
+    /// The members that a force leaves out stay stopped, or learn of their removal before they lead. A forced old
+    /// copy cannot remove the members that it never knew.
     ForcedOutMembersStop,
     /// The members that a restore replaces stay stopped.
     ReplacedMembersStop,
@@ -58,8 +78,9 @@ pub(super) struct Ghost {
     pub has_run: Vec<Ids>,
     /// How often an old copy was put back.
     pub copies_used: u8,
-    /// The cluster id and the log that an operator has chosen last, by force or by restore.
-    pub chosen: Option<(u64, Log)>,
+    pub restores: u8,
+    /// For each cluster id, the log that an operator has chosen last, by force or by restore.
+    pub chosen: BTreeMap<u64, Log>,
     /// An assumption about that choice which has failed, though perhaps without harm.
     pub split: Option<Assumption>,
     /// The assumption whose failure has cost a write.
@@ -131,6 +152,14 @@ impl Run {
         let own = &mut self.world.machines[m];
         own.disk.is_contradicted |=
             matches!(exit, Exit::Contradicted(_)) && own.disk.held.is_some();
+        own.disk.knows_of_wipe |= matches!(exit, Exit::Wiped(..));
+        if let (Exit::NotForced(refusal), Some(process)) = (exit, &own.process)
+            && *refusal != ForceRefusal::IsCopy
+        {
+            // The cluster that has refused it goes on writing.
+            own.disk.warned_of |=
+                if process.sight.has_leader { Writes::MAX } else { process.sight.writes };
+        }
         let own = &self.world.machines[m];
         let gives_up = matches!(exit, Exit::BeyondHelp | Exit::StateLost(_));
         let Some((cluster, id)) = own.ids().filter(|_| gives_up && !own.options.forces) else {
@@ -142,8 +171,11 @@ impl Run {
             let has_state = wal.is_some_and(|it| {
                 it.start.index() <= peer.log().index() && continues(peer.log(), &it.log)
             });
-            let repairs =
-                if matches!(exit, Exit::StateLost(_)) { has_state } else { peer.serves() };
+            let repairs = if matches!(exit, Exit::StateLost(_)) {
+                has_state && !peer.options.is_arbiter
+            } else {
+                peer.serves()
+            };
             // Another history would replace the member's, not repair it.
             let logs = own
                 .disk
@@ -160,18 +192,55 @@ impl Run {
         self.require(Promise::NobodyGivesUpEarly, !is_early);
     }
 
+    /// Checks a member that begins to take part in Raft.
+    pub(super) fn check_start(&mut self, m: usize) {
+        let own = &self.world.machines[m];
+        let (cluster, id) = own.wal().owner;
+        let promises = [
+            (Promise::ConflictLasts, !own.disk.is_contradicted),
+            (Promise::KindIsKept, !own.options.is_arbiter || !own.log().data_members.contains(&id)),
+            (
+                Promise::NewClusterIsSeparate,
+                own.meant_for.is_none_or(|meant| meant == cluster)
+                    || own.log().history.lineage.is_restored(),
+            ),
+        ];
+        for (promise, holds) in promises {
+            self.require(promise, holds);
+        }
+        // A member without writes may join another cluster, whose operator then looks after it.
+        if self.world.machines.iter().any(|other| other.meant_for == Some(cluster)) {
+            self.world.machines[m].meant_for = Some(cluster);
+        }
+    }
+
     pub(super) fn check_force(&mut self, m: usize, wal: &Wal) {
-        let has_seen_leader = self.process(m).has_seen_leader;
-        self.require(Promise::NoForceBesideALeader, !has_seen_leader);
+        let sight = self.process(m).sight;
+        self.process(m).sight.has_forced = true;
+        let own = &self.world.machines[m];
+        let (cluster, _) = wal.owner;
+        let at_stake = self.world.ghost.required(cluster) & (sight.writes | own.disk.warned_of);
+        let has_forced_too = |(_, peer): (usize, &Machine)| {
+            let theirs = peer.process.as_ref().map(|process| process.sight).unwrap_or_default();
+            theirs.has_forced && theirs.is_complete && sight.is_complete && own.knows(peer)
+        };
+        let is_second = self.world.peers(m, cluster).any(has_forced_too);
+        // After a crash, the flag applies again to the log that it has already forced.
+        if !own.log().history.lineage.tenures.last().is_some_and(|tenure| tenure.is_forced) {
+            self.require(Promise::NoForceBesideALeader, !sight.has_leader);
+            self.require(Promise::OneForceAtATime, !is_second);
+            self.require(Promise::ForceKeepsReachableWrites, at_stake & !wal.log.writes == 0);
+        }
         self.world.machines[m].disk.is_contradicted = false;
-        self.choose(wal.owner.0, &wal.log);
+        self.world.machines[m].disk.home = None;
+        self.choose(cluster, &wal.log);
     }
 
     /// An operator chooses a history, and so gives up the writes that it lacks.
     pub(super) fn choose(&mut self, cluster: u64, log: &Log) {
         let ghost = &mut self.world.ghost;
         ghost.discarded |= ghost.required(cluster) & !log.writes;
-        ghost.chosen = Some((cluster, log.clone()));
+        ghost.chosen.insert(cluster, log.clone());
     }
 
     pub(super) fn check_election(&mut self, m: usize, electors: &[usize]) {
@@ -184,20 +253,24 @@ impl Run {
     /// Checks a member that is elected or acknowledges a write with the help of `quorum`.
     pub(super) fn check_leader(&mut self, m: usize, quorum: &[usize]) {
         let (world, own) = (&self.world, &self.world.machines[m]);
-        let Some((cluster, _)) = own.ids().filter(|_| world.ghost.failed.is_none()) else { return };
-        let split = world.ghost.chosen.as_ref().and_then(|(id, chosen)| {
+        let Some((cluster, own_id)) = own.ids().filter(|_| world.ghost.failed.is_none()) else {
+            return;
+        };
+        let split = world.ghost.chosen.get(&cluster).and_then(|chosen| {
             let is_forced = !chosen.history.lineage.tenures.is_empty();
-            let is_stopped =
-                is_forced && self.witnesses(m, cluster).any(|it| continues(it.log(), chosen));
+            let is_stopped = is_forced
+                && !own.is_sole_voter()
+                && self.witnesses(m, cluster).any(|it| {
+                    continues(it.log(), chosen)
+                        && it.log().removed.contains(&own_id)
+                        && chosen.history.lineage.was_forced_from(&own.log().history.lineage)
+                });
             let assumption = if is_forced {
                 Assumption::ForcedOutMembersStop
             } else {
                 Assumption::ReplacedMembersStop
             };
-            (*id == cluster
-                && !continues(own.log(), chosen)
-                && own.log().index() > 0
-                && !is_stopped)
+            (!continues(own.log(), chosen) && own.log().index() > 0 && !is_stopped)
                 .then_some(assumption)
         });
         let (split, missing) =
@@ -241,8 +314,13 @@ impl Run {
             let own = &self.world.machines[m];
             let Some((cluster, id)) = own.ids().filter(|_| own.is_sole_voter()) else { continue };
             let missing = self.world.ghost.required(cluster) & !own.log().writes;
-            let is_chosen =
-                self.world.ghost.chosen.as_ref().is_some_and(|it| continues(own.log(), &it.1));
+            let is_chosen = own.log().history.lineage.is_restored()
+                || self
+                    .world
+                    .ghost
+                    .chosen
+                    .get(&cluster)
+                    .is_some_and(|chosen| continues(own.log(), chosen));
             let contradicts = |(_, peer): (usize, &Machine)| {
                 peer.log().writes & missing != 0
                     && voters(peer.roster()).any(|it| it == id)

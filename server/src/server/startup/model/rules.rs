@@ -1,8 +1,11 @@
 //! Breaks one rule of `docs/design/recovery.md` by lying to [`Startup::step`].
 
-use mettle_core::peer::{Condition, PeerStatus, Report};
+use std::time::Duration;
 
-use crate::server::startup::{Event, Marker, Phase, Round, Startup};
+use mettle_core::peer::{Condition, PeerStatus, Report, Stake};
+
+use crate::server::startup::peers::lists;
+use crate::server::startup::{Event, Flags, Marker, Phase, Round, Startup};
 
 #[derive(Clone, Copy, Debug, Hash, PartialEq)]
 pub(super) enum Rule {
@@ -20,9 +23,31 @@ pub(super) enum Rule {
     OnlyPeersRuleOutARepair,
     /// Broken in the driver, which passes `new` instead.
     ExistingNeverFounds,
+    /// Broken by hiding the peers' writes, and like the next one.
+    NoForceBesideNewerWrites,
+    /// Broken by dropping the record of a refused force.
+    RefusedForceIsSpent,
+    /// Broken by hiding the peers' flag.
+    NoForceBesideAForce,
+    /// Broken by hiding the other members in the flags.
+    FlagsNameTheCluster,
+    /// Broken by a wait of zero length.
+    EmptyQuorumWaitsForCallers,
+    /// Broken by hiding the lists that lack a wiped member's id.
+    WipedMemberLooksUpItsIds,
+    /// Broken like the previous one, and by skipping the leader's guard.
+    OnlyMembersRejoin,
 }
 
 impl Rule {
+    pub(super) fn distort_flags(self, flags: &mut Flags) {
+        match self {
+            Rule::FlagsNameTheCluster => flags.other_urls.clear(),
+            Rule::EmptyQuorumWaitsForCallers => flags.dial_period = Duration::ZERO,
+            _ => {}
+        }
+    }
+
     pub(super) fn distort(self, event: &mut Event, startup: &Startup) {
         let cluster_id = startup.record.identity.cluster_id;
         match (self, event) {
@@ -46,8 +71,9 @@ impl Rule {
                 }
             }
             (Rule::NoForceBesideALeader, Event::Surveyed(round)) => {
-                for reply in &mut round.replies {
+                for reply in round.replies.iter_mut().filter(|reply| reply.has_leader) {
                     reply.has_leader = false;
+                    reply.stake = Some(Stake::default());
                     if let Some(report) =
                         reply.report.as_mut().filter(|it| it.condition == Condition::Serving)
                     {
@@ -60,6 +86,33 @@ impl Rule {
                     (reply.status, reply.report) =
                         (Some(PeerStatus::default()), Some(Report::default()));
                     (reply.roster, reply.has_leader) = (None, false);
+                }
+            }
+            (
+                Rule::NoForceBesideNewerWrites | Rule::NoForceBesideAForce,
+                Event::Surveyed(round),
+            ) => {
+                for stake in round.replies.iter_mut().filter_map(|reply| reply.stake.as_mut()) {
+                    if self == Rule::NoForceBesideAForce {
+                        stake.is_forcing = false;
+                    } else {
+                        stake.latest_write = 0;
+                    }
+                }
+            }
+            (Rule::NoForceBesideNewerWrites | Rule::RefusedForceIsSpent, Event::Listed(files)) => {
+                files.markers.remove(&Marker::Forced);
+                if let Some(record) = &mut files.record {
+                    record.is_forced = false;
+                }
+            }
+            (Rule::WipedMemberLooksUpItsIds | Rule::OnlyMembersRejoin, Event::Surveyed(round))
+                if startup.record.phase == Phase::Wiped =>
+            {
+                for reply in &mut round.replies {
+                    reply.roster.take_if(|roster| {
+                        roster.cluster_id != cluster_id || !lists(roster, startup.id())
+                    });
                 }
             }
             _ => {}

@@ -16,7 +16,10 @@ pub(super) enum Shape {
     Sole,
     WithLearner,
     Pair,
+    PairWithLearner,
     Three,
+    /// Three voters, of which the last is an arbiter.
+    WithArbiter,
     /// Three voters, of which the first founded the cluster alone.
     Grown,
 }
@@ -42,6 +45,8 @@ impl Cluster {
             Shape::Sole => (1, "m1 serves alone, with write 1"),
             Shape::WithLearner => (1, "m1 and its learner m2 serve, with write 1"),
             Shape::Pair => (2, "m1 and m2 serve, with write 1"),
+            Shape::PairWithLearner => (2, "m1, m2 and their learner m3 serve, with write 1"),
+            Shape::WithArbiter => (3, "m1, m2 and their arbiter m3 serve, with write 1"),
             Shape::Three => (3, "m1, m2 and m3 serve, with write 1"),
             Shape::Grown => (1, "m1 has added m2 and m3, and they serve, with write 1"),
         };
@@ -50,13 +55,14 @@ impl Cluster {
             (own.options.url, own.incarnation) = (url, INCARNATIONS * u64::from(url));
             own.options.listed = (1..=founders).filter(|_| url <= founders).collect();
         }
+        run.world.machines[2].options.is_arbiter = self.shape == Shape::WithArbiter;
         run.start_all();
         let added: &[bool] = match self.shape {
-            Shape::WithLearner => &[true],
+            Shape::WithLearner | Shape::PairWithLearner => &[true],
             Shape::Grown => &[false, false],
             _ => &[],
         };
-        for (m, is_learner) in (1..).zip(added) {
+        for (m, is_learner) in (usize::from(founders)..).zip(added) {
             if !is_learner {
                 run.back_up();
             }
@@ -196,7 +202,6 @@ fn set_phase(disk: &mut Disk, phase: Phase, condition: &str) {
         record.boot.incarnation += 1;
     } else {
         disk.markers = bits(record.markers());
-        disk.was_removed = phase == Phase::Removed;
     }
     disk.record = (condition != "missing").then(|| Keyed::by_text(record));
 }

@@ -1,21 +1,19 @@
 //! The checks. `docs/design/recovery.md` states their bounds.
 
-use expect_test::{Expect, expect};
 use mettle_core::node::wait_reasons::Wait;
 use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use super::incidents::Incident::{
-    self, Add, AddLearner, CutOff, DamageState, DamageWal, EarlierRelease, FindDamagedState,
-    FindDamagedWal, Force, Found, LoseState, LoseWal, Move, OldCopy, Remove, Restore, RestoreAll,
-    Stop, StopAll, StrayAdd, Swap, Wipe,
+    self, Add, AddAgain, AddLearner, ChangeKind, CutOff, DamageState, DamageWal, EarlierRelease,
+    FindDamagedState, FindDamagedWal, Force, ForceAll, Found, LoseState, LoseWal, Move, OldCopy,
+    Remove, Restore, RestoreAll, RestoreAlone, Reuse, Stop, StopAll, StrayAdd, Swap, Wipe,
 };
 use super::process::LONG;
-use super::properties::{Assumption, Promise};
-use super::rules::Rule;
+use super::properties::Assumption;
 use super::shapes::{Cluster, Shape, directories};
 use super::{Action, Budget, CURABLE, Machine, Recovery, SAFE, World};
 
-const INCIDENTS: [Incident; 22] = [
+const INCIDENTS: [Incident; 27] = [
     Stop,
     StopAll,
     CutOff,
@@ -29,18 +27,23 @@ const INCIDENTS: [Incident; 22] = [
     OldCopy,
     Swap,
     Force,
+    ForceAll,
+    ChangeKind,
     Restore,
     RestoreAll,
+    RestoreAlone,
     Found,
     Add,
     AddLearner,
+    AddAgain,
     Remove,
     Move,
     StrayAdd,
+    Reuse,
     EarlierRelease,
 ];
 
-fn cluster(clusters: &[Cluster], incidents: &[Incident], left: Budget) -> Recovery {
+pub(super) fn cluster(clusters: &[Cluster], incidents: &[Incident], left: Budget) -> Recovery {
     let beginnings = clusters.iter().map(|it| it.build(left)).collect();
     Recovery { beginnings, incidents: incidents.to_vec(), ..Recovery::default() }
 }
@@ -48,12 +51,12 @@ fn cluster(clusters: &[Cluster], incidents: &[Incident], left: Budget) -> Recove
 /// The most actions in a story that a test looks for.
 const DEPTH_MAX: usize = 12;
 
-const fn budget(incidents: u8, crashes: u8, writes: u8) -> Budget {
-    Budget { incidents, crashes, writes }
+pub(super) const fn budget(incidents: u8, crashes: u8, writes: u8) -> Budget {
+    Budget { incidents, crashes, writes, pauses: 0 }
 }
 
 /// Explores every state. Fails with a story if a property does not hold, and if a goal is not reached.
-fn check(what: &str, model: Recovery) {
+pub(super) fn check(what: &str, model: Recovery) {
     let checker = Recovery { checks_remedies: true, ..model }
         .checker()
         .finish_when(HasDiscoveries::AnyFailures)
@@ -72,7 +75,7 @@ fn check(what: &str, model: Recovery) {
 }
 
 /// Returns the shortest way to a state that `property` picks out, and that state.
-fn find(model: Recovery, property: &'static str) -> (String, World) {
+pub(super) fn find(model: Recovery, property: &'static str) -> (String, World) {
     // The checker reports the last way that it has found, so deepen the search step by step.
     let path = (2..DEPTH_MAX).find_map(|depth| {
         let checker = model.clone().checker().target_max_depth(depth).spawn_bfs().join();
@@ -120,7 +123,7 @@ fn one_directory(stride: usize, left: Budget) -> Recovery {
 /// The stride is a prime, so the sample mixes all dimensions.
 #[test]
 fn a_sample_of_directories_is_safe_at_every_crash() {
-    check("one directory, sampled", one_directory(131, budget(0, 1, 0)));
+    check("one directory, sampled", one_directory(389, budget(0, 1, 0)));
 }
 
 #[test]
@@ -131,6 +134,7 @@ fn every_incident_alone_is_survived() {
         Shape::WithLearner,
         Shape::Pair,
         Shape::Three,
+        Shape::WithArbiter,
         Shape::Grown,
     ];
     check("one incident", cluster(&shapes.map(Cluster::new), &INCIDENTS, budget(1, 0, 0)));
@@ -162,8 +166,9 @@ fn small_clusters_survive_two_incidents_a_crash_and_a_write() {
         Cluster::new(Shape::WithLearner),
         Cluster::new(Shape::Pair),
     ];
-    let mut goals =
-        waits!(Cluster, IdMismatch, Witnesses, Joining, Log, OldCopy, State, Forked, Conflict);
+    let mut goals = waits!(
+        Cluster, IdMismatch, Witnesses, Joining, Wiped, Log, OldCopy, State, Forked, Conflict
+    );
     goals.extend(repairs());
     goals.push(reaches!("resumes", |it: &Machine| it.raft().is_some_and(|it| it.floor.is_some())));
     check("small clusters", Recovery { goals, ..cluster(&clusters, &INCIDENTS, budget(2, 1, 1)) });
@@ -173,9 +178,50 @@ fn small_clusters_survive_two_incidents_a_crash_and_a_write() {
 #[cfg(feature = "stateright")]
 #[ignore = "slow: `cargo ci all` runs it"]
 fn three_voters_survive_two_incidents_and_a_crash() {
+    check("three voters, a crash", three_voters(budget(2, 1, 0)));
+}
+
+#[test]
+#[cfg(feature = "stateright")]
+#[ignore = "slow: `cargo ci all` runs it"]
+fn three_voters_survive_two_incidents_and_a_write() {
+    check("three voters, a write", three_voters(budget(2, 0, 1)));
+}
+
+#[cfg(feature = "stateright")]
+fn three_voters(left: Budget) -> Recovery {
     let founded = Cluster { is_compacted: false, ..Cluster::new(Shape::Three) };
-    let model = cluster(&[founded, Cluster::new(Shape::Grown)], &INCIDENTS, budget(2, 1, 0));
-    check("three voters", Recovery { goals: repairs().to_vec(), ..model });
+    let model = cluster(&[founded, Cluster::new(Shape::Grown)], &INCIDENTS, left);
+    Recovery { goals: repairs().to_vec(), ..model }
+}
+
+#[test]
+#[cfg(feature = "stateright")]
+#[ignore = "slow: `cargo ci all` runs it"]
+fn an_arbiter_and_a_learner_survive_two_incidents_and_a_write() {
+    let clusters = [Shape::WithArbiter, Shape::PairWithLearner].map(Cluster::new);
+    check("an arbiter or a learner", cluster(&clusters, &INCIDENTS, budget(2, 0, 1)));
+}
+
+#[test]
+#[cfg(feature = "stateright")]
+#[ignore = "slow: `cargo ci all` runs it"]
+fn members_that_decide_at_the_same_time_are_safe() {
+    let clusters = [Shape::Pair, Shape::PairWithLearner, Shape::Three].map(Cluster::new);
+    let incidents = [Stop, Wipe, OldCopy, Force, ForceAll, Reuse];
+    check(
+        "at the same time",
+        cluster(&clusters, &incidents, Budget { pauses: 1, ..budget(2, 0, 1) }),
+    );
+}
+
+#[test]
+#[cfg(feature = "stateright")]
+#[ignore = "slow: `cargo ci all` runs it"]
+fn a_replaced_cluster_takes_its_former_members_back() {
+    let clusters = [Shape::WithLearner, Shape::Pair, Shape::Three].map(Cluster::new);
+    let incidents = [Wipe, LoseWal, Force, RestoreAlone, AddAgain];
+    check("replaced clusters", cluster(&clusters, &incidents, budget(3, 0, 0)));
 }
 
 #[test]
@@ -217,142 +263,4 @@ fn every_assumption_is_needed() {
         assert_eq!((world.ghost.failed, world.ghost.violated), (Some(assumption), None), "{story}");
         println!("{assumption:?}:\n{story}");
     }
-}
-
-/// Checks that the model is safe with the rule, and violates `promise` without it.
-fn breaking(
-    rule: Rule,
-    shape: Cluster,
-    incidents: &[Incident],
-    promise: Promise,
-    expected: Expect,
-) {
-    let model = cluster(&[shape], incidents, budget(incidents.len() as u8, 0, 0));
-    let model = Recovery { spares_others: shape.shape == Shape::Grown, ..model };
-    model.clone().checker().spawn_bfs().join().assert_properties();
-    let (story, world) = find(Recovery { broken: Some(rule), ..model }, SAFE);
-    assert_eq!(world.ghost.violated, Some(promise), "{story}");
-    expected.assert_eq(&story);
-}
-
-#[test]
-fn without_rule_1_a_written_directory_is_erased() {
-    let (rule, cluster) = (Rule::WrittenDirectoriesKeepTheirIds, Cluster::new(Shape::Sole));
-    breaking(
-        rule,
-        cluster,
-        &[StrayAdd, Stop],
-        Promise::LastCopyIsKept,
-        expect![[r"
-        1. m1 serves alone, with write 1.
-        2. m4 runs another cluster, and adds the URL of m1 by mistake.
-        3. m1 is stopped.
-        4. m1 starts. m1 records the phase Erasing. m1 erases its store. This violates LastCopyIsKept. m1 erases its WAL. m1 erases its record. m1 takes part in Raft.
-    "]],
-    );
-}
-
-#[test]
-fn without_rule_2_another_cluster_stops_a_member() {
-    let (rule, cluster) = (Rule::OtherClustersAreIgnored, Cluster::new(Shape::Sole));
-    breaking(
-        rule,
-        cluster,
-        &[StrayAdd],
-        Promise::OtherClustersHaveNoEffect,
-        expect![[r"
-        1. m1 serves alone, with write 1.
-        2. m4 runs another cluster, and adds the URL of m1 by mistake. m1 records the phase Conflict. m1 exits: Contradicted. This violates OtherClustersHaveNoEffect.
-    "]],
-    );
-}
-
-#[test]
-fn without_rule_3_a_restart_ends_a_conflict() {
-    let (rule, cluster) = (Rule::ConflictsWaitForAnOperator, Cluster::new(Shape::WithLearner));
-    breaking(
-        rule,
-        cluster,
-        &[OldCopy, StopAll],
-        Promise::ConflictLasts,
-        expect![[r"
-        1. m1 and its learner m2 serve, with write 1.
-        2. m1 gets an old copy of its directory.
-        3. m1 starts. m1 records the phase Conflict. m1 waits: Conflict.
-        4. All members are stopped.
-        5. m1 starts. m1 takes part in Raft. This violates ConflictLasts. m1 is elected. m1 lacks write 1.
-    "]],
-    );
-}
-
-#[test]
-fn without_rule_4_a_force_splits_a_cluster() {
-    let (rule, cluster) = (Rule::NoForceBesideALeader, Cluster::new(Shape::Grown));
-    breaking(
-        rule,
-        cluster,
-        &[OldCopy, Force],
-        Promise::NoForceBesideALeader,
-        expect![[r"
-            1. m1 has added m2 and m3, and they serve, with write 1.
-            2. m1 gets an old copy of its directory.
-            3. m1 is stopped and given --force-new-cluster.
-            4. m2 is elected.
-            5. m1 starts. m1 applies the force. This violates NoForceBesideALeader. m1 takes part in Raft. m1 is elected.
-        "]],
-    );
-}
-
-#[test]
-fn without_rule_5_a_repair_deletes_the_last_copy() {
-    let (rule, cluster) = (Rule::UnreadFilesAreSetAside, Cluster::new(Shape::WithLearner));
-    breaking(
-        rule,
-        cluster,
-        &[OldCopy, DamageWal],
-        Promise::LastCopyIsKept,
-        expect![[r"
-        1. m1 and its learner m2 serve, with write 1.
-        2. m1 gets an old copy of its directory.
-        3. m2 is stopped, and its WAL is damaged.
-        4. m1 starts. m1 takes part in Raft. m1 is elected. m1 lacks write 1.
-        5. m2 starts. m2 records the phase WalUnread. m2 exits: Restart.
-        6. m2 starts. m2 waits: Log. m1 readmits m2. m2 records the phase SettingAside. m2 deletes its WAL. m2 deletes its store. This violates LastCopyIsKept. m2 records the phase Installing. m2 installs a peer's state. m2 starts its WAL after that state. m2 takes part in Raft.
-    "]],
-    );
-}
-
-#[test]
-fn without_rule_6_a_member_gives_up_beside_its_cluster() {
-    let (rule, cluster) = (Rule::OnlyPeersRuleOutARepair, Cluster::new(Shape::Grown));
-    breaking(
-        rule,
-        cluster,
-        &[OldCopy, LoseWal],
-        Promise::NobodyGivesUpEarly,
-        expect![[r"
-        1. m1 has added m2 and m3, and they serve, with write 1.
-        2. m1 gets an old copy of its directory.
-        3. m1 loses its WAL.
-        4. m2 is elected.
-        5. m1 starts. m1 records the phase WalUnread. m1 exits: BeyondHelp. This violates NobodyGivesUpEarly.
-    "]],
-    );
-}
-
-#[test]
-fn without_rule_7_existing_founds_a_cluster() {
-    let (rule, cluster) =
-        (Rule::ExistingNeverFounds, Cluster { joins: true, ..Cluster::new(Shape::Sole) });
-    breaking(
-        rule,
-        cluster,
-        &[Wipe],
-        Promise::ExistingNeverFounds,
-        expect![[r"
-        1. m1 serves alone, with write 1. The flags say `existing`.
-        2. m1 is wiped.
-        3. m1 starts. m1 takes part in Raft. m1 is elected. This violates ExistingNeverFounds. m1 lacks write 1.
-    "]],
-    );
 }
