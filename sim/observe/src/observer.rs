@@ -24,6 +24,7 @@ use mettle_world::member::Member;
 use mettle_world::sabotaged;
 use mettle_world::trace::Topic;
 
+pub use self::spares::EffectTrap;
 pub use self::windows::Gate;
 use crate::check::{Event, ReportedFact};
 use crate::model::Model;
@@ -87,10 +88,8 @@ struct State {
     messages: Messages,
     probes: BTreeMap<&'static str, u64>,
     members: BTreeMap<NodeId, Member>,
-    /// The processes on spare machines, and when each last logged why it waits (ns).
-    spares: BTreeMap<NodeId, (Member, Option<u64>)>,
-    /// Their ids and statuses. Unlike those of the cluster, even the ids are known only in traced runs.
-    spare_standings: StatusTracker,
+    spares: spares::Spares,
+    elections_ns: Vec<u64>,
     traps: Vec<Trap>,
     waits: Waits,
     histories: BTreeMap<Member, MemberHistory>,
@@ -335,6 +334,7 @@ impl Hook for Observer {
             return;
         }
         match fact {
+            Fact::BecameLeader { .. } => state.elections_ns.push(now_ns),
             Fact::Other { what: "waits", .. } => state.of(member).waiting = Some(now_ns),
             Fact::Other { what: "proposes rejoin", number } => {
                 if let Some(rejoining) = state.standings.member(number) {
@@ -356,7 +356,9 @@ impl Hook for Observer {
     }
 
     fn state_parts(&self, parts: &[(&'static str, u32)]) {
-        self.state().rules.state_parts(parts);
+        let mut state = self.state();
+        state.rules.state_parts(parts);
+        state.spares.state_parts(parts);
     }
 
     fn storage(&self, event: &hook::StorageEvent<'_>) {
@@ -364,7 +366,13 @@ impl Hook for Observer {
             recovery::on_copy_event(event);
         } else if let Some(member) = self.current_member() {
             self.check(member, Event::Storage(event));
+        } else {
+            self.spare_storage(event);
         }
+    }
+
+    fn explains(&self, message: &str) {
+        self.spare_explains(message);
     }
 
     fn true_time_ns(&self) -> u64 {

@@ -193,6 +193,14 @@ impl Refusal {
         is_connected: impl Fn(&Listed) -> bool,
     ) -> Option<String> {
         let connected = voters(&self.members).filter(|it| is_connected(it)).count();
-        wrong_refusal(&self.request, error, &self.members, connected)
+        // An initial member has its name before it has started. Client URLs show that it has, but an arbiter has none.
+        let mut members = self.members.clone();
+        for member in members
+            .iter_mut()
+            .filter(|member| member.client_urls.is_empty() && !is_connected(member))
+        {
+            member.name.clear();
+        }
+        wrong_refusal(&self.request, error, &members, connected)
     }
 }

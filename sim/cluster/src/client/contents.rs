@@ -79,6 +79,10 @@ impl Contents {
         Contents { revision: 1, ..Contents::default() }
     }
 
+    pub(crate) fn revision(&self) -> i64 {
+        self.revision
+    }
+
     /// Returns contents of which only the keys are known.
     pub(crate) fn of_keys(revision: i64, keys: Vec<KeyValue>) -> Contents {
         let uncertain = vec![Part::History, Part::Leases, Part::Auth];

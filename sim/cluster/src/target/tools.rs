@@ -67,6 +67,11 @@ pub trait Tools: Send + Sync + 'static {
     /// Returns the part of a member's file that recovery or salvage may use.
     fn usable_bytes<'a>(&self, path: &str, bytes: &'a [u8]) -> &'a [u8];
 
+    /// Returns a `members` file as the releases wrote it that did not store the ids in it.
+    fn members_file_without_ids(&self, file: &[u8]) -> Vec<u8> {
+        file.to_vec()
+    }
+
     /// Returns whether a WAL segment has the format of a recycled one, which the previous version cannot read.
     fn is_recycled_segment(&self, bytes: &[u8]) -> bool;
 

@@ -164,6 +164,10 @@ impl Tools for ServerTools {
         &bytes[..end.unwrap_or(bytes.len())]
     }
 
+    fn members_file_without_ids(&self, file: &[u8]) -> Vec<u8> {
+        server::members_file_without_ids(file).unwrap_or_else(|| file.to_vec())
+    }
+
     fn is_recycled_segment(&self, bytes: &[u8]) -> bool {
         wal::is_recycled(bytes)
     }

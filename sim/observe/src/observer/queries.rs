@@ -168,6 +168,11 @@ impl Observer {
         self.state().rules.leader_changes()
     }
 
+    /// Returns whether any member, of any history, was elected in this period (ns).
+    pub fn has_elected(&self, period: &std::ops::Range<u64>) -> bool {
+        self.state().elections_ns.iter().any(|at_ns| period.contains(at_ns))
+    }
+
     /// Records that a member is about to start, and notes the WAL contents that it must recover.
     pub fn starts(&self, member: Member) {
         let mut state = self.state();

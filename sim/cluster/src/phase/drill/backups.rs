@@ -43,6 +43,7 @@ impl Drill {
             self.restore_on(member, &backup, 0, &self.founding.clone()).await?;
         }
         self.origin = Some(backup);
+        self.begin_epoch();
         self.start_rest().await
     }
 
@@ -63,30 +64,13 @@ impl Drill {
             }
         }
         self.start_rest().await?;
-        let winner = (0..3).find(|it| self.situation.has_leader(*it) == Some(true));
-        let kept = winner.unwrap_or(1);
-        let losers = self.situation.select(|it| it.history != kept);
-        // A running member remembers the directories that it has met, and rejects a second restore.
-        self.stop(&if winner.is_some() { losers.clone() } else { self.all() }).await;
-        if kept > 0 {
-            (self.founding, self.origin) =
-                (flags.clone(), Some(backups[usize::from(kept) - 1].clone()));
-        }
-        for member in losers {
-            self.check_kept(member, &self.contents[&self.situation.nodes[&member].history])?;
-            match winner {
-                Some(_) => self.empty(member),
-                None => self.restore_on(member, &backups[0], kept, &flags).await?,
-            }
-        }
-        self.keep_history(kept);
-        self.start_rest().await
+        self.reunite().await
     }
 
     /// Restores a quorum from the backup that the cluster began with. The others must keep their later writes.
     async fn restore_again(&mut self, backup: Backup) -> Outcome {
         let members = self.shuffled(self.all());
-        let (restored, old) = members.split_at(self.situation.quorum());
+        let restored = &members[..self.situation.quorum()];
         self.stop(&members).await;
         for &member in restored {
             self.restore_on(member, &backup, 1, &self.founding.clone()).await?;
@@ -94,13 +78,7 @@ impl Drill {
         }
         self.verify().await?;
         self.start_rest().await?;
-        self.stop(old).await;
-        for &member in old {
-            self.check_kept(member, &self.contents[&0])?;
-            self.empty(member);
-        }
-        self.keep_history(1);
-        self.start_rest().await
+        self.reunite().await
     }
 
     /// Makes a voter a cluster of its own, empty or restored, while the others still list it.
@@ -122,7 +100,8 @@ impl Drill {
                 Directory::RestoredAlone { has_same_id: flags == self.founding };
         } else {
             self.stop(&[member]).await;
-            self.operator.wipe(member);
+            self.wipe(member);
+            self.other_foundings.insert(1, flags.clone());
             self.operator.set_flags(member, flags);
             self.contents.insert(1, Contents::empty());
             *self.node(member) =
@@ -137,6 +116,10 @@ impl Drill {
         self.verify().await?;
         if self.running() == [member] && !self.one_in(4) {
             self.write_alone(member).await?;
+            // Until the first checkpoint, only the WAL shows the write.
+            if self.faults.one_in(2) {
+                self.crash(member).await;
+            }
         }
         self.start_rest().await?;
         self.check_kept(member, &self.contents[&1])?;
@@ -165,39 +148,48 @@ impl Drill {
         Ok(())
     }
 
-    /// Checks that a conflict outlasts its peers and a restart. Then applies one of the manual's two remedies.
+    /// Checks that a conflict outlasts its peers and a restart, and then follows its message.
     async fn resolve_conflict(&mut self, member: Member) -> Outcome {
         self.stop(&self.all()).await;
         self.start(member).await;
         self.verify().await?;
         self.check_kept(member, &self.contents[&1])?;
         if self.one_in(2) {
-            self.step(format!("keep the history of {member}"));
-            self.stop(&[member]).await;
-            self.keep_history(1);
-            self.node(member).directory = Directory::Intact;
-            return self.recover_from(member).await;
-        }
-        if self.one_in(2) {
             self.start_rest().await?;
         }
-        self.step(format!("move the directory of {member} away"));
-        self.stop(&[member]).await;
-        self.empty(member);
-        self.start_rest().await
+        self.follow_advice(member).await?;
+        self.reunite().await
     }
 
     /// Moves a stopped member's directory away, so that it joins the others.
     fn empty(&mut self, member: Member) {
-        self.operator.wipe(member);
+        self.wipe(member);
         self.set_joining_flags(member);
         let node = self.node(member);
         (node.directory, node.history) = (Directory::Wiped, 0);
     }
 
-    fn keep_history(&mut self, history: u8) {
-        self.contents.insert(0, self.contents[&history].clone());
-        self.situation.nodes.values_mut().for_each(|it| it.history = 0);
+    /// Makes a history the cluster's. It trades numbers with the old one, which some members may still have.
+    pub(super) fn keep_history(&mut self, history: u8) {
+        if history == 0 {
+            return;
+        }
+        let kept = self.contents[&history].clone();
+        let old = self.contents.insert(0, kept).unwrap_or_default();
+        self.contents.insert(history, old);
+        if let Some(founding) = self.other_foundings.remove(&history) {
+            self.other_foundings.insert(history, std::mem::replace(&mut self.founding, founding));
+            self.origin = None;
+            for node in self
+                .situation
+                .nodes
+                .values_mut()
+                .filter(|node| [0, history].contains(&node.history))
+            {
+                node.history = history - node.history;
+            }
+        }
+        self.begin_epoch();
     }
 
     fn draw_token(&mut self) -> Option<String> {
@@ -236,16 +228,29 @@ impl Drill {
 
     /// Saves or salvages a copy of a directory. Returns `None` if the command warns of uncommitted writes.
     async fn save_directory(&mut self, source: Member) -> Outcome<Option<Vec<u8>>> {
-        let (spare, salvages) = (Member::of(MACHINES.end), self.one_in(2));
+        let salvages = self.one_in(2);
         // After a graceful stop, no write is only in the WAL.
         let loses_wal = salvages && self.one_in(2);
         if loses_wal {
             self.stop_by(source, Stop::Graceful).await;
         }
+        let file = self.save_copy(source, salvages, loses_wal).await?;
+        if loses_wal {
+            self.start_rest().await?;
+        }
+        Ok(file)
+    }
+
+    pub(super) async fn save_copy(
+        &mut self,
+        source: Member,
+        salvages: bool,
+        loses_wal: bool,
+    ) -> Outcome<Option<Vec<u8>>> {
+        let spare = Member::of(MACHINES.end);
         self.operator.put_back(spare, &self.operator.copy(source));
         if loses_wal {
             self.disks().lose(self.operator.fault, spare, FileClass::Wal);
-            self.start_rest().await?;
         }
         self.step(format!(
             "{} the directory of {source}",
@@ -260,7 +265,19 @@ impl Drill {
         Ok((saved.writes_left == 0).then_some(saved.file))
     }
 
-    async fn restore_on(
+    /// Makes a backup of a member that does not serve. Returns `None` if the command warns of uncommitted writes.
+    pub(super) async fn salvage(&mut self, source: Member) -> Outcome<Option<Backup>> {
+        let contents =
+            self.contents[&self.situation.nodes[&source].history].clone().restored(0, false);
+        let options = RestoreOptions { bump: 0, drops_auth: false };
+        Ok(self.save_copy(source, true, false).await?.map(|file| Backup {
+            file,
+            options,
+            contents,
+        }))
+    }
+
+    pub(super) async fn restore_on(
         &mut self,
         member: Member,
         backup: &Backup,
@@ -271,12 +288,15 @@ impl Drill {
         self.stop(&[member]).await;
         self.step(format!("restore {member} as history {history}"));
         self.operator.set_flags(member, flags.clone());
-        let restore = || self.operator.restore(member, &backup.file, backup.options);
-        if is_used && restore().await.is_ok() {
+        if is_used && self.operator.restore(member, &backup.file, backup.options).await.is_ok() {
             return Err((MUST_REFUSE, format!("a restore overwrote the directory of {member}")));
         }
-        self.operator.wipe(member);
-        restore().await.map_err(|why| (BACKUP_RESTORED, why))?;
+        self.wipe(member);
+        let restored = self.operator.restore(member, &backup.file, backup.options).await;
+        restored.map_err(|why| (BACKUP_RESTORED, why))?;
+        if history > 0 {
+            self.other_foundings.insert(history, flags.clone());
+        }
         self.contents.insert(history, backup.contents.clone());
         let node = self.node(member);
         (node.directory, node.history, node.awaits) = (Directory::Intact, history, false);

@@ -32,7 +32,7 @@ impl Drill {
         let group: Vec<_> = damaged.keys().copied().collect();
         // Only a leader detects a hot copy, so it is safe only in a minority.
         let is_hot = self.can_spare(&group) && self.one_in(2);
-        let mut images = self.copy(&with(OldCopy), is_hot).await?;
+        let images = self.copy(&with(OldCopy), is_hot).await?;
         self.stop(&group).await;
         let empty = with(Wiped).len() + with(WalLost).len();
         let needs_witness = !with(OldCopy).is_empty() || empty >= self.situation.quorum();
@@ -43,38 +43,45 @@ impl Drill {
             self.leave_behind().await?;
         }
         for (&member, &kind) in &damaged {
-            let image = images.entry(member).or_insert_with(|| self.operator.copy(member));
+            if kind == WalLost {
+                self.unmounted.insert(member, self.operator.copy(member));
+            }
             match kind {
-                Wiped => self.operator.wipe(member),
-                WalLost => self.disks().lose(self.operator.fault, member, FileClass::Wal),
-                StateLost => self.disks().lose(self.operator.fault, member, FileClass::State),
-                OldCopy => self.operator.put_back(member, image),
+                Wiped => self.wipe(member),
+                WalLost => self.lose(member, FileClass::Wal),
+                StateLost => self.lose(member, FileClass::State),
+                OldCopy => self.put_back(member, &images[&member]),
                 _ => continue,
             }
             self.step(format!("damage {member} ({})", describe(kind)));
             self.node(member).directory = kind;
             let flags = self.operator.flags(member);
             // With stale flags, empty members could form a cluster before a peer reaches them.
-            let is_safe =
-                flags.cluster == with_urls(&self.all()) || group.len() == 1 && self.has_leader();
+            let names_peer = flags
+                .cluster
+                .iter()
+                .any(|(peer, _)| *peer != member && self.running().contains(peer));
+            let is_safe = flags.cluster == with_urls(&self.all())
+                || group.len() == 1
+                    && self.has_leader()
+                    && (names_peer || flags.cluster.len() == 1);
             if !is_safe || flags.force || self.one_in(3) {
                 self.set_joining_flags(member);
             }
         }
-        self.start_rest().await?;
-        if !self.has_leader() && !with(WalLost).is_empty() && self.one_in(2) {
-            self.stop(&with(WalLost)).await;
-            for member in with(WalLost) {
-                self.mount(member, &images[&member]);
-            }
-            self.start_rest().await?;
+        let lost = self.situation.select(|node| node.directory != Intact);
+        if !lost.is_empty() && self.faults.one_in(2) {
+            self.start_and_interrupt(&lost).await?;
         }
-        if self.has_leader() { Ok(()) } else { self.recover_from(survivor).await }
+        self.start_rest().await?;
+        self.reunite().await
     }
 
     /// Gives a stopped member its WAL back.
-    pub(super) fn mount(&mut self, member: Member, whole: &Image) {
-        self.operator.mount_wal(member, whole);
+    pub(super) fn mount(&mut self, member: Member) {
+        let whole = self.unmounted.remove(&member).expect("the WAL is only unmounted");
+        self.separate_from_checks(member);
+        self.operator.mount_wal(member, &whole);
         self.node(member).directory = Intact;
     }
 
@@ -108,8 +115,9 @@ impl Drill {
         self.stop(&group).await;
         self.step("put back all copies".to_owned());
         self.contents = contents;
+        self.begin_epoch();
         for (member, image) in images {
-            self.operator.put_back(member, &image);
+            self.put_back(member, &image);
             self.start(member).await;
         }
         self.verify().await?;
@@ -129,8 +137,9 @@ impl Drill {
         self.stop_by(member, Stop::Graceful).await;
         self.stop(&others).await;
         self.step(format!("put back the copies of all but {member}"));
+        self.begin_epoch();
         for (other, image) in images {
-            self.operator.put_back(other, &image);
+            self.put_back(other, &image);
             self.start(other).await;
         }
         self.verify().await?;
@@ -152,6 +161,8 @@ impl Drill {
             self.step(format!("corrupt the WAL of {member}"));
         }
         self.node(member).directory = WalLost;
+        // It accepts another history only from the peers in its `members` file, and would wait without that.
+        self.faults.tampered.insert(member);
         self.start_rest().await?;
         self.check_kept(member, &newest)
     }
@@ -173,7 +184,7 @@ impl Drill {
         self.stop(&[member, owner]).await;
         self.set_joining_flags(member);
         self.set_joining_flags(owner);
-        self.disks().swap(self.operator.fault, member, owner);
+        self.swap(member, owner);
         let (directory, role) = if member == owner {
             (Directory::OfAnotherRole, Role::Arbiter)
         } else {
@@ -181,12 +192,25 @@ impl Drill {
         };
         self.node(member).directory = directory;
         self.operator.machines.roles.insert(member, role);
+        self.misplaced = Some(owner);
         self.start(member).await;
         self.verify().await?;
-        self.disks().swap(self.operator.fault, member, owner);
+        self.follow_advice(member).await?;
+        self.start_rest().await
+    }
+
+    /// Undoes the mistake of [`Drill::misplace`].
+    pub(super) fn put_in_place(&mut self, member: Member) {
+        let owner = self.misplaced.take().unwrap_or(member);
+        self.swap(member, owner);
         self.node(member).directory = Intact;
         self.operator.machines.roles.insert(member, Role::Data);
-        self.start_rest().await
+    }
+
+    fn swap(&mut self, member: Member, other: Member) {
+        self.separate_from_checks(member);
+        self.separate_from_checks(other);
+        self.disks().swap(self.operator.fault, member, other);
     }
 }
 

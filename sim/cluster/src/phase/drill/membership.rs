@@ -66,6 +66,9 @@ impl Drill {
         self.expel(member).await?;
         self.verify().await?;
         self.start_rest().await?;
+        if self.faults.one_in(3) {
+            return self.reunite().await;
+        }
         self.discard(&[member]).await;
         Ok(())
     }
@@ -95,7 +98,7 @@ impl Drill {
             self.verify().await?;
             self.change(member, Change::Move(&peer_url(to)), Row::Update).await?;
             self.stop(&[member]).await;
-            self.operator.put_back(to, &self.operator.copy(member));
+            self.put_back(to, &self.operator.copy(member));
             let node = *self.node(member);
             self.discard(&[member]).await;
             self.provision(to, node);
@@ -106,7 +109,7 @@ impl Drill {
     }
 
     /// Returns the first free machine, so that peer URLs are reused often.
-    fn free_machine(&self) -> Member {
+    pub(super) fn free_machine(&self) -> Member {
         let free = MACHINES.map(Member::of).find(|it| !self.situation.nodes.contains_key(it));
         free.expect("there are more machines than members")
     }
@@ -140,7 +143,12 @@ impl Drill {
     }
 
     /// Requests a change until it is made or refused, as `row` predicts. Returns whether it was made.
-    async fn change(&mut self, member: Member, change: Change<'_>, row: Row) -> Outcome<bool> {
+    pub(super) async fn change(
+        &mut self,
+        member: Member,
+        change: Change<'_>,
+        row: Row,
+    ) -> Outcome<bool> {
         let mut receivers = self.situation.select(|it| it.is_running && it.role != Role::Arbiter);
         receivers.retain(|it| *it != member || row != Row::Remove);
         let at = self.pick(&receivers);

@@ -1,16 +1,22 @@
 //! Recovery drills: a random sequence of incidents and of the manual's remedies, checked against the
 //! [oracle](crate::action::operator::oracle) after each step.
 //!
-//! Under faults, most results depend on a race. A drill therefore has a cluster of its own, on spare machines after the
-//! run. Each incident begins and ends with a whole cluster, so nothing stays excused.
+//! Under the run's faults, most results depend on a race. A drill therefore has a cluster of its own, on spare machines
+//! after the run, and only such `faults` as must not change the oracle's answer. Each incident begins and ends with a
+//! whole cluster, so nothing stays excused.
 
+mod advice;
 mod backups;
 mod calls;
 mod damage;
 mod draws;
+mod faults;
 mod force;
 mod membership;
 mod process;
+mod remedies;
+mod reuse;
+mod small_files;
 mod verify;
 mod writes;
 
@@ -28,7 +34,7 @@ use mettle_observe::model::{Flags, Role};
 use mettle_reports::timeline::Topic;
 use mettle_scenarios::time::SECOND;
 use mettle_spec::PlannedAction;
-use mettle_world::disk::DiskHandle;
+use mettle_world::disk::{DiskHandle, FileClass, Image};
 use mettle_world::host::{ClientNumber, peer_url};
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
@@ -45,6 +51,7 @@ use crate::context::ledger::Effect;
 use crate::target::DrillSettings;
 use crate::transcript::Writer;
 use draws::Draws;
+use faults::Faults;
 use process::Stop;
 
 /// The name of the action that requests a drill.
@@ -61,6 +68,7 @@ struct Drill {
     run: RunContext,
     operator: Operator<Spares>,
     stream: Draws,
+    faults: Faults,
     election_ns: u64,
     /// `--strict-reconfig-check`.
     is_strict: bool,
@@ -69,12 +77,20 @@ struct Drill {
     contents: BTreeMap<u8, Contents>,
     /// The flags that founded the cluster, and so determine its id.
     founding: Flags,
+    /// Those of each other history that a restore has begun.
+    other_foundings: BTreeMap<u8, Flags>,
     /// The backup that the cluster began with.
     origin: Option<backups::Backup>,
     /// The members whose contents have been compared since they started.
     compared: BTreeSet<Member>,
     /// The exits that have not been checked yet.
     exits: Vec<(Member, String)>,
+    /// The message of each member that was refused, and has not been started since.
+    refusals: BTreeMap<Member, String>,
+    /// The directories of members whose WAL is only unmounted.
+    unmounted: BTreeMap<Member, Image>,
+    /// The member whose directory is in another's machine.
+    misplaced: Option<Member>,
     /// The members that have had a reason to restart themselves in this incident.
     repairing: BTreeSet<Member>,
     /// The steps of this incident.
@@ -114,7 +130,11 @@ async fn run_all(run: &RunContext) {
         let listed =
             run.spec.actions.iter().find(|it| it.id == span.id).and_then(PlannedAction::steps);
         let mut drill = Drill::new(run, span.id);
+        run.observer.begin_drill(MACHINES.end, run.target.log_reader(), drill.faults.trap());
         let Some(outcome) = drill.perform_until_fork(listed).await else { return };
+        // The observer's finding is nearer to the cause than what the oracle makes of it.
+        let outcome = drill.check_observer().and(outcome);
+        run.observer.end_drill();
         if let Err((check, reason)) = outcome {
             run.violate(check, format!("{reason}; in a drill, after: {}", drill.steps.join(", ")));
         }
@@ -157,12 +177,17 @@ impl Drill {
             election_ns,
             is_strict,
             stream,
+            faults: Faults::new(run, fault),
             situation: Situation::default(),
             contents: [(0, Contents::empty())].into(),
             founding: Flags::initial(Member::first(), 0),
+            other_foundings: BTreeMap::new(),
             origin: None,
             compared: BTreeSet::new(),
             exits: Vec::new(),
+            refusals: BTreeMap::new(),
+            unmounted: BTreeMap::new(),
+            misplaced: None,
             repairing: BTreeSet::new(),
             steps: Vec::new(),
             transcript: run.transcript(),
@@ -207,16 +232,19 @@ impl Drill {
             }
             // Only a sole founder can be wiped or restored alone with its cluster's id.
             let has_grown = self.founding.cluster.len() == 1 && self.situation.voters() > 2;
-            let name = match self.stream.below(if has_grown { 25 } else { 20 }) {
+            let name = match self.stream.below(if has_grown { 29 } else { 24 }) {
                 0..5 => "damage",
                 5..8 => "restore",
                 8..10 => "force",
                 10..12 => "add",
                 12..14 => "remove",
                 14..16 => "relocate",
-                16..18 | 20.. => "separate",
+                16..18 | 24.. => "separate",
                 18 => "roll_back",
                 19 => "misplace",
+                20 | 21 => "force_by_mistake",
+                22 => "force_all",
+                23 => "reuse",
             };
             Box::pin(self.incident(name)).await?;
         }
@@ -238,12 +266,17 @@ impl Drill {
         let step = Step { name, position: Some(self.stream.position()) };
         self.transcript.begin(self.operator.fault.0, NAME, step.to_string());
         self.repairing.clear();
+        self.unmounted.clear();
+        self.faults.begin_incident(&self.run, self.stream.position());
         let voters = format!("{} of {} members vote", self.situation.voters(), self.all().len());
         self.steps = vec![format!("{step} begins while {voters}")];
         match name {
             "damage" => self.damage().await,
             "restore" => self.restore().await,
             "force" => self.force().await,
+            "force_by_mistake" => self.force_by_mistake().await,
+            "force_all" => self.force_all().await,
+            "reuse" => self.reuse().await,
             "add" | "grow" => self.add().await,
             "remove" => self.remove().await,
             "relocate" => self.relocate().await,
@@ -278,8 +311,8 @@ impl Drill {
         self.founding.cluster = with_urls(&founders);
         for member in founders {
             let role = if arbiter == Some(member) { Role::Arbiter } else { Role::Data };
-            self.operator.wipe(member);
             self.provision(member, Node::stopped(role, true, Directory::New));
+            self.wipe(member);
             self.operator.set_flags(member, self.founding.clone());
         }
     }
@@ -302,7 +335,7 @@ impl Drill {
     async fn discard(&mut self, group: &[Member]) {
         for &member in group {
             self.stop_by(member, Stop::Kill).await;
-            self.operator.wipe(member);
+            self.wipe(member);
             self.situation.nodes.remove(&member);
         }
     }
@@ -311,6 +344,45 @@ impl Drill {
     fn provision(&mut self, member: Member, node: Node) {
         self.operator.machines.roles.insert(member, node.role);
         self.situation.nodes.insert(member, node);
+        self.separate_from_checks(member);
+    }
+
+    /// Moves a stopped member's directory away.
+    fn wipe(&mut self, member: Member) {
+        self.separate_from_checks(member);
+        self.operator.wipe(member);
+    }
+
+    fn put_back(&mut self, member: Member, image: &Image) {
+        self.separate_from_checks(member);
+        self.operator.put_back(member, image);
+    }
+
+    fn lose(&mut self, member: Member, class: FileClass) {
+        self.separate_from_checks(member);
+        self.disks().lose(self.operator.fault, member, class);
+    }
+
+    /// Announces that a member's files are replaced. The observer compares it with the others again once it serves.
+    fn separate_from_checks(&mut self, member: Member) {
+        let role = self.situation.nodes.get(&member).map(|node| node.role);
+        self.run.observer.separate_spare(member, role == Some(Role::Arbiter));
+        self.faults.earlier_files.remove(&member);
+    }
+
+    /// Announces that the cluster goes on with another history.
+    fn begin_epoch(&mut self) {
+        for member in self.all() {
+            self.separate_from_checks(member);
+        }
+        self.run.observer.begin_drill_epoch();
+    }
+
+    fn check_observer(&self) -> Outcome {
+        self.run
+            .observer
+            .take_drill_violation()
+            .map_or(Ok(()), |found| Err((found.rule, found.reason)))
     }
 
     /// Gives a member the flags that `member add` prints.
@@ -333,7 +405,8 @@ impl Drill {
     }
 
     fn listed(&self) -> Vec<Member> {
-        self.situation.select(|it| it.directory != Directory::Removed)
+        self.situation
+            .select(|it| !matches!(it.directory, Directory::Removed | Directory::RemovedOnlyVoter))
     }
 
     fn running(&self) -> Vec<Member> {

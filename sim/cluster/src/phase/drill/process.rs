@@ -6,6 +6,8 @@ use super::Drill;
 use crate::action::operator::oracle::Directory;
 
 pub(super) const POLL_NS: u64 = 100_000_000;
+/// Part of the error with which a member restarts itself for a repair.
+pub(super) const RESTARTS: &str = "restarting to recover";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stop {
@@ -26,7 +28,7 @@ pub(super) fn describe(directory: Directory) -> &'static str {
         Directory::WrittenAlone { .. } => "alone after a write",
         Directory::RestoredAlone { .. } => "restored alone",
         Directory::InConflict => "in a conflict",
-        Directory::Removed => "removed",
+        Directory::Removed | Directory::RemovedOnlyVoter => "removed",
         Directory::Readmitted => "removal undone",
         Directory::OfAnotherMember => "directory of another member",
         Directory::OfAnotherRole => "directory of another role",
@@ -34,11 +36,12 @@ pub(super) fn describe(directory: Directory) -> &'static str {
 }
 
 impl Drill {
-    fn boot(&mut self, member: Member) {
+    pub(super) fn boot(&mut self, member: Member) {
         self.operator.start(&[member]);
         self.operator.client.connect(member, self.transcript.clone());
         self.transcript.set_running(member, true);
         self.compared.remove(&member);
+        self.refusals.remove(&member);
     }
 
     /// Sleeps, and then records the exits and restarts those members.
@@ -46,24 +49,53 @@ impl Drill {
         for _ in 0..duration_ns.div_ceil(POLL_NS) {
             self.run.sleep_ns(duration_ns.min(POLL_NS)).await;
             for member in self.running() {
-                if let Some(reason) = self.operator.machines.reap(member) {
+                if let Some(effect) = self.faults.take_crash(member) {
+                    self.step(format!("{member} crashes after the effect `{effect}`"));
+                    self.run.ledger.count(format!("drill: crash after {effect}"), 1);
+                    self.operator.kill(&[member]);
+                    self.restart(member).await;
+                } else if let Some(reason) = self.operator.machines.reap(member) {
                     self.transcript.remark(format!("{member} exited: {reason}"));
+                    let is_repair = reason.contains(RESTARTS);
                     self.exits.push((member, reason));
-                    self.boot(member);
+                    if is_repair {
+                        self.faults.note_aware(member);
+                        self.faults.may_crash(member);
+                        self.restart(member).await;
+                    } else {
+                        self.boot(member);
+                    }
                 }
             }
         }
+    }
+
+    /// Starts a member, whose small files and flags a fault may have changed.
+    async fn restart(&mut self, member: Member) {
+        let usual = self.operator.flags(member);
+        if let Some(flags) = self.tamper(member).await {
+            self.step(format!("change the flags of {member} for one start"));
+            self.operator.set_flags(member, flags);
+        }
+        let flags = self.operator.flags(member).args(member, 1)[5..].join(" ");
+        self.transcript.remark(format!("{member} has the flags {flags}"));
+        self.boot(member);
+        self.operator.set_flags(member, usual);
     }
 
     /// Starts a member. A crash sometimes interrupts its startup.
     pub(super) async fn start(&mut self, member: Member) {
         let node = *self.node(member);
         self.step(format!("start {member} ({}, {})", node.role, describe(node.directory)));
-        let flags = self.operator.flags(member).args(member, 1)[5..].join(" ");
-        self.transcript.remark(format!("{member} has the flags {flags}"));
-        self.boot(member);
         // Each start raises the boot count, by which peers detect an old copy.
-        if node.directory != Directory::OldCopy && self.one_in(5) {
+        // A force that is refused for good says so only once.
+        let is_refused_once = self.situation.forced == Some(member) && !self.running().is_empty();
+        let may_crash = node.directory != Directory::OldCopy && !is_refused_once;
+        if may_crash {
+            self.faults.may_crash(member);
+        }
+        self.restart(member).await;
+        if may_crash && self.one_in(5) {
             let within_ns = 1 << self.stream.between(23, 30);
             self.run.sleep_ns(self.stream.below(within_ns)).await;
             let how = self.pick(&[Stop::Kill, Stop::PowerLoss]);
@@ -71,6 +103,15 @@ impl Drill {
             self.step(format!("restart {member}"));
             self.boot(member);
         }
+        self.node(member).is_running = true;
+    }
+
+    /// Crashes a running member, and starts it again.
+    pub(super) async fn crash(&mut self, member: Member) {
+        let how = self.faults.pick(&[Stop::Kill, Stop::PowerLoss]);
+        self.stop_by(member, how).await;
+        self.step(format!("restart {member}"));
+        self.restart(member).await;
         self.node(member).is_running = true;
     }
 
@@ -87,6 +128,8 @@ impl Drill {
             return;
         }
         self.operator.client.disconnect(member);
+        self.faults.disarm(member);
+        self.faults.take_crash(member);
         self.step(match how {
             Stop::Graceful => format!("stop {member}"),
             Stop::Kill => format!("kill {member}"),

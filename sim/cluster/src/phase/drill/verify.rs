@@ -11,14 +11,12 @@ use mettle_world::host::peer_url;
 use mettle_world::member::Member;
 use tonic::{Code, Status};
 
-use super::process::Stop;
+use super::process::{RESTARTS, Stop};
 use super::{Drill, Outcome};
 use crate::action::operator::oracle::{Directory, Expected, NEEDS_OPERATOR, REMINDER_NS, Row};
 use crate::client::contents::Contents;
 use crate::show::Show as _;
 
-/// Part of the error with which a member restarts itself for a repair.
-const RESTARTS: &str = "restarting to recover";
 /// The start of the error that a member in a conflict returns to its clients.
 const IN_CONFLICT: &str = "waiting for an operator";
 /// The time in which a lone member must notice a cluster that connects to it (ns).
@@ -79,7 +77,10 @@ impl Drill {
                 return Err((MUST_SERVE, format!("{member} exited without a cause: {reason}")));
             }
         }
-        Ok(())
+        for member in self.running() {
+            self.faults.disarm(member);
+        }
+        self.check_observer()
     }
 
     pub(super) async fn members(
@@ -103,6 +104,11 @@ impl Drill {
             _ => node.directory = Directory::Intact,
         }
         let node = *node;
+        self.faults.disarm(member);
+        self.faults.tampered.remove(&member);
+        if node.history == 0 && !node.is_alone() {
+            self.run.observer.admit_spare(member);
+        }
         // The removal of a member ends its alarms.
         let mut source = self.contents[&node.history].clone();
         source.alarms.retain(|alarm| listed.iter().any(|it| it.id == alarm.member_id));
@@ -142,10 +148,12 @@ impl Drill {
         self.run.count_case(MUST_REFUSE);
         let exits = async |drill: &Drill| {
             let exit = drill.exits.iter().find(|(it, why)| *it == member && why.contains(text));
-            exit.map(drop).ok_or_else(|| Status::unknown(format!("no exit with {text:?}")))
+            exit.map(|(_, why)| why.clone())
+                .ok_or_else(|| Status::unknown(format!("no exit with {text:?}")))
         };
-        self.retry(MUST_REFUSE, &format!("{member} ({}) is not refused", row.text()), exits)
-            .await?;
+        let failure = format!("{member} ({}) is not refused", row.text());
+        let message = self.retry(MUST_REFUSE, &failure, exits).await?;
+        self.refusals.insert(member, message);
         self.stop_by(member, Stop::Kill).await;
         Ok(())
     }
@@ -181,15 +189,25 @@ impl Drill {
         };
         let failure = format!("{member} ({}) does not report a conflict", row.text());
         self.retry(SAYS_WHY, &failure, reports).await?;
-        self.node(member).directory = Directory::InConflict;
+        if self.node(member).is_alone() {
+            self.node(member).directory = Directory::InConflict;
+        }
         Ok(())
     }
 
     fn has_explained(&self, member: Member) -> bool {
+        self.message_of(member).is_some()
+    }
+
+    /// Returns the current message of a member that waits or was refused.
+    pub(super) fn message_of(&self, member: Member) -> Option<String> {
         let node = self.operator.machines.node(member);
-        let logged_ns = node.and_then(|it| self.run.observer.spare_waited(it));
-        logged_ns.is_some_and(|ns| self.run.now_ns() < ns + REMINDER_NS)
-            || self.exits.iter().any(|(it, why)| *it == member && why.contains(NEEDS_OPERATOR))
+        let logged = node.and_then(|node| self.run.observer.spare_explanation(node));
+        let logged = logged.filter(|(at_ns, _)| self.run.now_ns() < at_ns + REMINDER_NS);
+        let exit =
+            self.exits.iter().find(|(it, why)| *it == member && why.contains(NEEDS_OPERATOR));
+        let exit = exit.map(|(_, why)| why).or(self.refusals.get(&member));
+        logged.map(|(_, message)| message).or(exit.cloned())
     }
 
     /// Checks that a member's files still hold the latest write of `contents`, which its cluster may lack.

@@ -40,6 +40,8 @@ struct Follower {
     is_idle: bool,
     /// The tick of this term at which the follower's last message arrived.
     last_seen_tick: Option<u64>,
+    /// The first tick of this term at which it was a voter.
+    voter_since_tick: Option<u64>,
 }
 
 /// The leader's `ReadIndex` round and commit index when a request first arrived.
@@ -61,8 +63,18 @@ impl LeaderChecks {
     pub(super) fn tick(&mut self, own: &RaftState<'_>, cases: &mut Cases) -> MaybeViolation {
         self.enter(own.term);
         self.ticks += 1;
-        let responsive =
-            own.voters.iter().filter(|id| **id == own.id || self.is_responsive(own, **id));
+        for id in own.voters {
+            self.followers.entry(*id).or_default().voter_since_tick.get_or_insert(self.ticks);
+        }
+        // The silence of a voter that was added in this term counts from then.
+        let is_new = |id| {
+            let since = self.follower(id).voter_since_tick.unwrap_or(0);
+            since > 1 && self.ticks - since < u64::from(own.election_ticks)
+        };
+        let responsive = own
+            .voters
+            .iter()
+            .filter(|id| **id == own.id || self.is_responsive(own, **id) || is_new(**id));
         let is_lonely = own.leader == own.id && 2 * responsive.count() <= own.voters.len();
         self.lonely_ticks = if is_lonely { self.lonely_ticks + 1 } else { 0 };
         cases.add(checks::CHECK_QUORUM, is_lonely && self.ticks > u64::from(own.election_ticks));

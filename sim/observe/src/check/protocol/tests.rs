@@ -96,6 +96,16 @@ fn a_leader_tracks_responsive_followers() {
 }
 
 #[test]
+fn an_added_voter_has_two_election_timeouts_to_respond() {
+    let alone = RaftState { voters: &[1], ..LEADS };
+    let grown = RaftState { voters: &[1, 2], heartbeat_ticks: 99, ..LEADS };
+    let ticks = |count| [vec![RaftEvent::Tick(alone); 9], vec![RaftEvent::Tick(grown); count]];
+    let limit = 2 * LEADS.election_ticks as usize;
+    assert_eq!(broken(&ticks(limit)), None);
+    assert_eq!(broken(&ticks(limit + 1)), Some(checks::CHECK_QUORUM));
+}
+
+#[test]
 fn a_read_batch_uses_only_its_own_read_index() {
     let round = |name: &'static [u8]| vec![RaftEvent::BeginsReads, RaftEvent::Seeks(name)];
     assert_eq!(broken(&[round(b"a"), vec![RaftEvent::Seeks(b"b"), RaftEvent::Finds(b"a")]]), None);

@@ -63,6 +63,8 @@ struct Witnessed {
     until_ns: u64,
     /// The members that run on an old copy of their data directory. They must catch up before `until_ns`.
     copies: Vec<Member>,
+    /// All members that have lost durable state.
+    amnesiacs: Vec<Member>,
 }
 
 /// Tracks what each member may have lost. The operator and the faults that damage disks report to it.
@@ -282,7 +284,13 @@ impl DataTracker {
         let witnesses = voters.iter().filter(|it| is_plain && is_witness(it));
         let held = witnesses.flat_map(|member| committed(&self.held_by(*member), &acks));
         let (writes, until_ns) = (held.map(key).collect(), now_ns + delay_ns + AFTER_NS);
-        let witnessed = Witnessed { writes, action, until_ns, copies };
+        let witnessed = Witnessed {
+            writes,
+            action,
+            until_ns,
+            copies,
+            amnesiacs: amnesiacs.keys().copied().collect(),
+        };
         let exposed = amnesiacs
             .keys()
             .copied()
@@ -295,12 +303,15 @@ impl DataTracker {
     }
 }
 
-/// Returns the resets. A witness's writes must survive if no other action disturbed it, and the old copies caught up.
+/// Returns the resets. A witness's writes must survive if no other action disturbed it and the old copies caught up, or
+/// if it has told the others of their loss.
 pub(super) fn resets(run: &RunContext, markers: &Markers) -> Vec<Reset> {
     let (exposures, spans) = (markers.state().exposures.clone(), run.ledger.spans());
     let reset = |Exposure { mut reset, witnessed }| {
-        if let (Start::Keeping(kept), Some(Witnessed { writes, action, until_ns, copies })) =
-            (&mut reset.start, witnessed)
+        if let (
+            Start::Keeping(kept),
+            Some(Witnessed { writes, action, until_ns, copies, amnesiacs }),
+        ) = (&mut reset.start, witnessed)
         {
             let mut others =
                 spans.iter().filter(|it| Some(it.id) != action && it.start_ns < until_ns);
@@ -308,11 +319,31 @@ pub(super) fn resets(run: &RunContext, markers: &Markers) -> Vec<Reset> {
                 others.any(|it| it.end_ns.is_none_or(|ns| ns + BEFORE_NS > reset.at_ns));
             let has_caught_up =
                 |it| markers.served_since(it, reset.at_ns).is_some_and(|ns| ns < until_ns);
-            if !is_disturbed && copies.into_iter().all(has_caught_up) {
+            if !is_disturbed && copies.into_iter().all(has_caught_up)
+                || know_of_loss(run, markers, &amnesiacs, reset.at_ns)
+            {
                 kept.extend(writes);
             }
         }
         reset
     };
     exposures.into_iter().map(reset).collect()
+}
+
+/// Returns whether all of `group` have recorded the loss that they had at `since_ns`, before it could do any harm. No
+/// crash or partition excuses forgetting it. Only damage to that record does.
+fn know_of_loss(run: &RunContext, markers: &Markers, group: &[Member], since_ns: u64) -> bool {
+    const TOLD: [&str; 3] = ["rejects this member", "already knows this member", "consensus: "];
+    let exits = run.cluster.exits();
+    let learnt_ns = |member: &Member| {
+        let exit =
+            exits.iter().find(|exit| exit.member == u32::from(*member) && exit.at_ns > since_ns)?;
+        TOLD.iter().any(|words| exit.reason.contains(words)).then_some(exit.at_ns)
+    };
+    let Some(times) = group.iter().map(learnt_ns).collect::<Option<Vec<_>>>() else { return false };
+    let unaware = since_ns..times.into_iter().max().unwrap_or(since_ns);
+    let damage = [Impairment::Damaged, Impairment::FaultyDisk];
+    !markers.acks().iter().any(|ack| unaware.contains(&ack.call_ns))
+        && !run.observer.has_elected(&unaware)
+        && !run.model().is_any_impaired(&damage, since_ns.saturating_sub(BEFORE_NS))
 }

@@ -8,6 +8,9 @@ use super::members::list_at;
 use super::{Maintainer, POLL, RETRY_NS, epochs, outsiders};
 use crate::action::operator::oracle::Row;
 
+/// The probe of a member that refuses the flag for good.
+const SPENT: &str = "refused force is spent";
+
 impl Maintainer {
     pub(super) async fn force_new_cluster(
         &mut self,
@@ -38,6 +41,7 @@ impl Maintainer {
             self.declare(&alone);
             epochs::begin(&self.run, inherited, &[]);
         }
+        let refusals = self.run.observer.times_reached(SPENT);
         self.operator.start(&[member]);
         let (until_ns, mut is_served) = (self.now_ns() + RETRY_NS, false);
         while !is_served && self.now_ns() < until_ns {
@@ -48,6 +52,9 @@ impl Maintainer {
         let listed =
             if is_served { list_at(&self.run, &self.operator.client, member).await } else { None };
         let size = listed.map_or(0, |it| it.len());
+        // After such a refusal, the next start ignores the flag.
+        let is_spent = !stop_others && self.run.observer.times_reached(SPENT) > refusals;
+        let is_served = is_served && (!is_spent || size == 1);
         // A fault may have destroyed the directory since.
         let is_certain = is_certain && self.run.budget.is_whole(member);
         if is_certain && has_quorum && self.is_undisturbed(member, calm_ns) {
@@ -55,12 +62,14 @@ impl Maintainer {
             let reason =
                 format!("{member} applied --force-new-cluster, although the others have a quorum");
             self.run.verify(checks::MUST_REFUSE, !is_served, reason);
-            if !is_served && !keep_flag && !self.run.cluster.running().contains(&member) {
+            if !is_served
+                && (is_spent || !keep_flag && !self.run.cluster.running().contains(&member))
+            {
                 // No process has the flag any more, so it permits no loss.
                 self.markers.state().exposures.pop();
             }
         }
-        if is_certain && size > 0 {
+        if is_certain && is_served && size > 0 {
             let reason = format!("{member} lists {size} members after --force-new-cluster");
             self.run.verify(checks::FORCED_ALONE, size == 1, reason);
         }

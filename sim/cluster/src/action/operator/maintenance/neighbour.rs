@@ -153,6 +153,13 @@ pub(super) fn allow_for_mistakes(data: &DataTracker, member: Member) {
     let is_misled = machine.flags.cluster.iter().any(|(it, _)| *it == MACHINE);
     let has_data = || match machine.role {
         Role::Arbiter => run.observer.log_end(member) > 0,
+        // Markers are only a sample of the writes. A member applies none that is not in its WAL.
+        _ if run.observer.revision_of(member) > Some(1)
+            && run.budget.is_whole(member)
+            && data.amnesia(member).is_none() =>
+        {
+            true
+        }
         _ => !data.held_by(member).is_empty(),
     };
     if !is_listed && !is_misled || has_data() {

@@ -51,6 +51,8 @@ pub(crate) enum Directory {
     /// A cluster of its own that has recorded a contradiction under its cluster id.
     InConflict,
     Removed,
+    /// Its learner was forced. It needs no vote, so it takes that for a conflict.
+    RemovedOnlyVoter,
     /// It was notified of a removal that the cluster has since lost.
     Readmitted,
     OfAnotherMember,
@@ -90,6 +92,8 @@ pub(crate) struct Situation {
     pub(crate) nodes: BTreeMap<Member, Node>,
     /// The member that has `--force-new-cluster`, and has not applied it.
     pub(crate) forced: Option<Member>,
+    /// A member that lacks writes which all running members have.
+    pub(crate) behind: Option<Member>,
 }
 
 impl Situation {
@@ -150,8 +154,12 @@ impl Situation {
         let mut others = self.clone();
         others.nodes.get_mut(&member)?.is_running = false;
         let intact = others.running(history, |it| it.directory == Directory::Intact);
-        let is_refused = intact >= self.quorum() || others.has_leader(history)?;
-        Some(if is_refused { Row::ForcedBesideQuorum } else { Row::Forced })
+        if intact >= self.quorum() || others.has_leader(history)? {
+            return Some(Row::ForcedBesideQuorum);
+        }
+        let has_witness =
+            self.behind == Some(member) && !others.select(|it| it.is_running).is_empty();
+        Some(if has_witness { Row::ForcedBesideWrites } else { Row::Forced })
     }
 
     /// Returns whether all other members can tell a voter that they are no quorum without it.
@@ -166,6 +174,14 @@ impl Situation {
     pub(crate) fn predict(&self, member: Member) -> Option<Row> {
         use Directory as D;
         let node = *self.nodes.get(&member).filter(|it| it.is_running)?;
+        // A member that refuses the flag is in no quorum.
+        if let Some(forced) = self.forced.filter(|forced| *forced != member)
+            && self.predict(forced).is_some_and(|row| row != Row::Forced)
+        {
+            let mut rest = Situation { forced: None, ..self.clone() };
+            rest.nodes.get_mut(&forced)?.is_running = false;
+            return rest.predict(member);
+        }
         let history = if node.is_alone() { 0 } else { node.history };
         let intact = self.running(history, |it| it.directory == D::Intact);
         if self.forced == Some(member) {
@@ -202,6 +218,7 @@ impl Situation {
             D::RestoredAlone { has_same_id: true } => (Row::Rival, Row::RestoredAlone),
             D::RestoredAlone { has_same_id: false } => return Some(Row::RestoredAlone),
             D::Removed => return (intact > 0).then_some(Row::Removed),
+            D::RemovedOnlyVoter => return (intact > 0).then_some(Row::Contradicted),
             D::Readmitted => (Row::Readmitted, Row::Removed),
             D::OfAnotherMember => return Some(Row::WrongMachine),
             D::OfAnotherRole => return Some(Row::WrongRole),

@@ -67,7 +67,8 @@ rows! {
     WrongRole: "data member with --arbiter" => Refused("arbiter");
     Forced: "forced" => Serves;
     ForcedBesideQuorum: "forced beside a quorum" => Refused("have a quorum");
-    ForcedWithoutWal: "forced without a WAL" => Refused("--salvage");
+    ForcedBesideWrites: "forced beside a member with later writes" => Refused("writes that this one lacks");
+    ForcedWithoutWal: "forced without a WAL" => Refused("WAL is missing");
     Add: "member add" => Serves;
     AddCostsQuorum: "member add that costs the quorum" => Refused("unhealthy cluster");
     Remove: "member remove" => Serves;

@@ -9,7 +9,10 @@ fn cluster(voters: u32, running: &[Directory]) -> Situation {
         Some(directory) => Node { is_running: true, ..Node::stopped(Role::Data, true, *directory) },
         None => Node::stopped(Role::Data, true, Intact),
     };
-    Situation { nodes: Member::all(voters).map(|it| (it, node(it))).collect(), forced: None }
+    Situation {
+        nodes: Member::all(voters).map(|it| (it, node(it))).collect(),
+        ..Situation::default()
+    }
 }
 
 fn second(situation: &mut Situation) -> &mut Node {
@@ -55,6 +58,12 @@ fn a_force_is_refused_beside_a_quorum() {
     assert_eq!(forced(&[Intact, Intact, StateLost]), None, "the others may have a leader");
     assert_eq!(forced(&[Intact; 2]), Some(Row::Forced));
     assert_eq!(forced(&[WalLost]), Some(Row::ForcedWithoutWal));
+    let behind = |running: &[Directory]| {
+        let member = Some(Member::first());
+        Situation { forced: member, behind: member, ..cluster(3, running) }.predict(Member::first())
+    };
+    assert_eq!(behind(&[Intact; 2]), Some(Row::ForcedBesideWrites));
+    assert_eq!(behind(&[Intact]), Some(Row::Forced));
 }
 
 #[test]
