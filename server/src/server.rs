@@ -44,7 +44,6 @@ use crate::api::AccessConfig;
 use crate::planted;
 use driver::{Driver, Host, Outcome};
 use listeners::{ClientListener, Listeners, PeerPort, client_settings, serve_peers};
-#[cfg(madsim)]
 #[doc(hidden)]
 pub use mettle_core::node::membership::members_file::without_ids as members_file_without_ids;
 pub use offline::{Stopped, open_stopped};

@@ -51,7 +51,6 @@ impl MembersFile {
 }
 
 /// Encodes a file again as the releases did that stored no ids in it, so that the simulator can start from one.
-#[cfg(madsim)]
 pub fn without_ids(sealed: &[u8]) -> Option<Vec<u8>> {
     let MembersFile { founders, members, .. } = record::open(FILE.as_bytes(), sealed).ok()?;
     Some(record::seal(FILE.as_bytes(), &(founders, members)))
