@@ -13,7 +13,7 @@ use mettle_core::mvcc::{Store, StoreError};
 use mettle_core::node::Fatal;
 use mettle_core::platform::{Platform, blocking};
 
-use super::startup::{Marker, Reading, Record};
+use super::startup::{Marker, Misfit, Reading, Record};
 use super::storage::Opened;
 use super::{contents, data_dir, driver};
 
@@ -48,6 +48,11 @@ pub async fn open_stopped(config: &Config, platform: &Platform) -> Result<Stoppe
     let config = Config { initial_cluster: Vec::new(), ..config.clone() };
     let Record { identity, founders, .. } = Record::load(&files, &driver::flags(&config, 0));
     let found = contents::examine(&config, platform, identity, Reading::Together).await?;
+    match found.contents.misfit {
+        Some(Misfit::ArbiterStore { .. }) => return Err(StoreError::OfArbiter.into()),
+        Some(Misfit::DataStore) => return Err(StoreError::OfDataMember.into()),
+        None => {}
+    }
     let mut opened = found.opened.ok_or(found.error.unwrap_or(Fatal::LogLost))?;
     opened.assume(&founders);
     let (Opened { store, stored, .. }, own) = (opened, identity.member_id);
