@@ -332,7 +332,7 @@ mod tests {
 
     #[test]
     fn advice_numbers_the_alternatives_and_states_each_loss() {
-        expect![""].assert_eq(&format!("lost{}", Advice(&[START_PEERS, JOIN_THEIRS])));
+        expect!["lost. (1) If other members are down or unreachable: start them, or repair the network. (2) To keep the other members' history, if they serve: stop this member; move this data directory away, and the files in any --wal-dir; run `etcdctl member add`, unless `etcdctl member list` has this peer URL; start this member with --initial-cluster-state existing, and the current members in --initial-cluster. That discards the writes that only this member holds"].assert_eq(&format!("lost{}", Advice(&[START_PEERS, JOIN_THEIRS])));
         assert_eq!(Advice(&[]).to_string(), "");
     }
 }

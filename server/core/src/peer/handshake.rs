@@ -121,8 +121,13 @@ impl PeerRecord {
             return Err(RejectReason::Removed(member));
         }
         let (process, history) = greeting.unzip();
-        let is_trusted = planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot");
-        if !is_trusted && history.is_some_and(|history| history.is_forked_from(own)) {
+        let is_forked = history.is_some_and(|history| history.is_forked_from(own));
+        let is_forked = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
+            false
+        } else {
+            is_forked
+        };
+        if is_forked {
             probe!("peer of another history refused");
             return Err(RejectReason::Forked(member));
         }
@@ -135,7 +140,12 @@ impl PeerRecord {
             .and_then(|()| check(member, met.life(), beginning.life))
             .and_then(|()| check_process(self.proposed.as_ref(), beginning.life, process))
             .and_then(|()| if is_same { Ok(()) } else { met.check(member, beginning) });
-        if let Some(reason) = checked.err().filter(|_| !is_trusted) {
+        let checked = if planted!("wiped_member_rejoins", "lost_wal_resumes_from_snapshot") {
+            Ok(())
+        } else {
+            checked
+        };
+        if let Err(reason) = checked {
             if !history.is_some_and(|history| history.is_ahead_of(own)) {
                 probe!("peer with another disk refused");
                 return Err(reason);

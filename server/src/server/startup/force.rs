@@ -40,8 +40,10 @@ impl Startup {
 
     /// Remembers a reason against the force, because the peer that shows it may exit before the next round.
     pub(super) fn note_objection(&mut self) {
-        if self.is_forcing() && self.peers.objection.is_none() && !planted!("force_ignores_leader")
-        {
+        if planted!("force_ignores_leader") {
+            return;
+        }
+        if self.is_forcing() && self.peers.objection.is_none() {
             self.peers.objection =
                 self.peers.replies.iter().find_map(|reply| self.objection(reply));
         }
@@ -57,12 +59,15 @@ impl Startup {
         let is_left_out = theirs.lineage.was_forced_from(&own.lineage)
             && report.members.iter().all(|member| member.id != self.id());
         let is_forced = is_left_out || reply.stake.is_some_and(|stake| stake.is_forcing);
-        if is_forced && !planted!("force_ignores_other_force") {
+        let is_forced = if planted!("force_ignores_other_force") { false } else { is_forced };
+        if is_forced {
             return Some(ForceRefusal::PeerIsForced);
         }
         let latest_write = reply.stake.map_or(theirs.last.index, |stake| stake.latest_write);
-        (lacks_write(own, theirs, latest_write) && !planted!("force_ignores_newer_peer"))
-            .then_some(ForceRefusal::PeerHasMore)
+        if planted!("force_ignores_newer_peer") {
+            return None;
+        }
+        lacks_write(own, theirs, latest_write).then_some(ForceRefusal::PeerHasMore)
     }
 
     fn others_serve(&self) -> bool {

@@ -77,12 +77,14 @@ impl Startup {
     /// Returns whether the flags can mean this cluster. One that merely lists this member's URLs may have a dead member
     /// at a reused address.
     fn is_named(&self, reply: &Reply, roster: &Roster) -> bool {
+        if planted!("new_member_joins_any_cluster") {
+            return true;
+        }
         let named = &self.flags.other_urls;
         let ids = [self.flags.declared, Some(self.record.identity)];
         ids.into_iter().flatten().any(|identity| identity.cluster_id == roster.cluster_id)
             || named.contains(&reply.from.url)
             || named.iter().all(|url| lists_url(roster, url))
-            || planted!("new_member_joins_any_cluster")
     }
 
     /// Returns whether the flags may be an out-of-date list of a cluster that has this member. They are not once a peer

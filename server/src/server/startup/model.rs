@@ -299,7 +299,7 @@ impl Recovery {
                 .is_some_and(|group| group.iter().all(|&n| n >= m || world.electors(n).is_none()))
         };
         let enabled = [
-            (Action::Start, own.is_used() && own.process.is_none()),
+            (Action::Start, own.is_used() && own.process.is_none() && !own.keeps_being_refused()),
             (Action::Poll(Duration::ZERO), own.is_starting()),
             (Action::Poll(LONG), own.is_starting()),
             (

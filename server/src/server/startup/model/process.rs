@@ -373,3 +373,10 @@ impl Run {
         self.world.machines[m].process.as_mut().expect("the process runs")
     }
 }
+
+impl Machine {
+    /// A member can rejoin and then be refused, at every restart. Each round is a new state, so the search ends them.
+    pub(super) fn keeps_being_refused(&self) -> bool {
+        self.exit.is_some() && self.incarnation % INCARNATIONS >= 4
+    }
+}

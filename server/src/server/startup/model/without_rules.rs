@@ -211,7 +211,7 @@ fn without_a_record_a_refused_force_applies_after_an_outage() {
         (&[], budget(0, 0, 0)),
         Promise::ForceKeepsReachableWrites,
         expect![[r"
-            1. m1, m2 and m3 serve, with write 1. m1 is stopped and given --force-new-cluster. m1 starts. m1 exits: NotForced. m2 acknowledges write 2. m1 starts. m1 exits: NotForced. All members are stopped. m2 is cut off.
+            1. m1, m2 and m3 serve, with write 1. m1 is stopped and given --force-new-cluster. m1 starts. m1 exits: NotForced. m2 acknowledges write 2. All members are stopped. m2 is cut off.
             2. m1 starts. m1 applies the force. This violates ForceKeepsReachableWrites. m1 takes part in Raft. m1 is elected.
         "]],
     );
