@@ -76,23 +76,29 @@ pub(crate) fn check(root: &Path) -> bool {
         & RELEASES.iter().fold(true, |passed, commit| passed & production_server(root, commit))
 }
 
-/// Returns the entries of `--known etcd` that apply to 3.5.30, changed to apply to any release.
-fn entries_of_current_etcd() -> String {
+/// Returns the entries of `--known etcd` that apply to a release.
+pub(crate) fn known_entries(name: &str) -> Vec<toml::Value> {
     let release = |text: &str| -> Vec<u32> { text.split('.').flat_map(str::parse).collect() };
-    let current = vec![3, 5, 30];
+    let current = release(name);
     let covers = |range: &toml::Value| {
         let range = range.as_str().unwrap_or_default();
         range.split_once("..").map_or(release(range) == current, |(first, end)| {
             release(first) <= current && (end.is_empty() || current < release(end))
         })
     };
-    let mut list: toml::Table = SHIPPED_LIST.parse().expect("a unit test validates the list");
-    let entries = list["failure"].as_array_mut().expect("the list has entries");
+    let list: toml::Table = SHIPPED_LIST.parse().expect("a unit test validates the list");
+    let mut entries = list["failure"].as_array().expect("the list has entries").clone();
     entries.retain(|entry| entry["releases"].as_array().into_iter().flatten().any(covers));
-    for entry in entries {
+    entries
+}
+
+/// Returns the entries that apply to 3.5.30 as a list, changed to apply to any release.
+fn entries_of_current_etcd() -> String {
+    let mut entries = known_entries("3.5.30");
+    for entry in &mut entries {
         entry["releases"] = vec!["3.0.0.."].into();
     }
-    list.to_string()
+    toml::Table::from_iter([("failure".to_owned(), entries.into())]).to_string()
 }
 
 fn sweep(root: &Path, scenario: &str, server: &Path, seeds: &str) -> Command {

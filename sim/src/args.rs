@@ -1,8 +1,6 @@
 //! Command-line arguments of each subcommand. The doc comments on the fields are the help text.
 
 mod real;
-mod sample_rate;
-mod seeds;
 mod sweep;
 
 use std::path::PathBuf;
@@ -10,9 +8,9 @@ use std::path::PathBuf;
 use clap::Args;
 use mettle_cluster::target::executable::Programs;
 use mettle_scenarios::planted::{Bug, Plant};
+use mettle_sweep::Seeds;
 pub(crate) use real::RealArgs;
-pub(crate) use seeds::Seeds;
-pub(crate) use sweep::{MergeArgs, SweepArgs};
+pub(crate) use sweep::SweepArgs;
 
 use crate::host::{ClientNumber, Host};
 use crate::member::Member;

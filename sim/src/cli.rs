@@ -11,10 +11,11 @@ use mettle_checker::build::Build;
 use mettle_reports::program;
 use mettle_scenarios::invocation;
 
+use mettle_sweep::flags::{MergeFlags, SweepFlags};
+
 use crate::args::{
-    CrashesArgs, ExportArgs, FaultsArgs, KnownArgs, ListArgs, MergeArgs, NewArgs, PlanArgs,
-    PlantedArgs, RealArgs, ReplayArgs, RunArgs, SameArgs, SaveArgs, SearchArgs, ShrinkArgs,
-    SweepArgs, WhyArgs,
+    CrashesArgs, ExportArgs, FaultsArgs, KnownArgs, ListArgs, NewArgs, PlanArgs, PlantedArgs,
+    RealArgs, ReplayArgs, RunArgs, SameArgs, SaveArgs, SearchArgs, ShrinkArgs, SweepArgs, WhyArgs,
 };
 use crate::console::{Console, warn};
 use crate::custom::Custom;
@@ -53,7 +54,7 @@ enum Command {
     /// Cut the power at each disk operation of a scenario in turn, and again during the recovery
     Crashes(CrashesArgs),
     /// Combine the checkpoint files of a sweep's shards
-    Merge(MergeArgs),
+    Merge(MergeFlags),
     /// Check determinism: run each seed twice in different environments and compare event hashes
     Same(SameArgs),
     /// Repeat the run of a report exactly; optionally list its events or stop and inspect it
@@ -92,7 +93,7 @@ impl Command {
     fn program(&self) -> Result<Program, HarnessError> {
         match self {
             Command::Run(RunArgs { executables, known, .. })
-            | Command::Sweep(SweepArgs { executables, known, .. }) => {
+            | Command::Sweep(SweepArgs { executables, flags: SweepFlags { known, .. }, .. }) => {
                 command::with_known(known.as_deref(), Program::testing(executables)?)
             }
             Command::Crashes(CrashesArgs { executables, .. })

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use clap::Args as _;
+use mettle_sweep::flags::{MergeFlags, SweepFlags};
 use rustdoc_types::ItemEnum;
 
 use crate::attributes::{Options, rename};
@@ -21,12 +23,23 @@ const CARGO_METTLE: &str = "mettle::tools::command::Command";
 pub(crate) fn compare(old: &Crates, new: &Crates) -> Vec<String> {
     let mut current = all(new);
     current.insert(CARGO_METTLE.to_owned(), built(&crate::cargo_mettle::grammar()));
+    // The derived parsers include these flags, which are built by hand.
+    let shared = clap::Command::new("").subcommands([
+        SweepFlags::augment_args(clap::Command::new("sweep")),
+        MergeFlags::augment_args(clap::Command::new("merge")),
+    ]);
+    for parser in current.values_mut().filter(|parser| parser.contains("merge")) {
+        parser.extend(built(&shared));
+    }
     shapes::compare("argument", &all(old), &current)
 }
 
 /// Like [`arguments`], for a command that is not derived.
 fn built(command: &clap::Command) -> BTreeSet<String> {
-    let flags = command.get_arguments().filter_map(|it| Some(format!("--{}", it.get_long()?)));
+    let spellings = command.get_arguments().flat_map(|argument| {
+        argument.get_long().into_iter().chain(argument.get_all_aliases().into_iter().flatten())
+    });
+    let flags = spellings.map(|name| format!("--{name}"));
     let positional = (1..=command.get_positionals().count()).map(|it| format!("<{it}>"));
     let mut found: BTreeSet<String> = flags.chain(positional).collect();
     for inner in command.get_subcommands() {

@@ -2,24 +2,22 @@
 
 use std::path::Path;
 
+use mettle_sweep::nightly::{publish, replace};
+
 use super::record::NightlyRun;
-use super::{junit, page, sightings};
+use super::{junit, page};
 
 /// Updates the verdict from the results so far, and writes the three files.
 pub(super) fn write(directory: &Path, nightly: &mut NightlyRun) -> Result<(), String> {
-    nightly.compute_verdict().clone_into(&mut nightly.verdict);
-    sightings::update(nightly, &page::load_recent(directory));
-    replace(directory, &format!("{}.json", nightly.date), &nightly.json())?;
+    nightly.compute_verdict().clone_into(&mut nightly.night.verdict);
+    nightly.night.command = nightly.command();
+    if let Some(score) = nightly.mutants.as_ref().filter(|score| score.tested > 0) {
+        let missed = score.harmful.len() as f64;
+        nightly.night.measures.insert("harmful mutants missed".to_owned(), missed);
+    }
     replace(directory, "junit.xml", &junit::text(nightly))?;
-    replace(directory, "index.html", &page::text(nightly, &page::load_recent(directory)))
-}
-
-/// Replaces a file atomically by a rename, because the nightly run may be killed at any time.
-fn replace(directory: &Path, name: &str, text: &str) -> Result<(), String> {
-    let (path, temporary) = (directory.join(name), directory.join(format!("{name}.part")));
-    std::fs::write(&temporary, text)
-        .and_then(|()| std::fs::rename(&temporary, &path))
-        .map_err(|cause| format!("cannot write {}: {cause}", path.display()))
+    let (problems, sections) = (page::problems(nightly), page::sections(nightly));
+    publish(directory, nightly, &problems, &sections)
 }
 
 #[cfg(test)]
@@ -36,9 +34,10 @@ mod tests {
             (false, None, "green", 0),
         ];
         for (is_unfinished, error, expected, failures) in cases {
-            let date = "2026-12-18".to_owned();
-            let mut nightly = NightlyRun { is_unfinished, error, date, ..NightlyRun::default() };
-            nightly.sweep.pass = 1;
+            let mut nightly = NightlyRun { is_unfinished, error, ..NightlyRun::default() };
+            nightly.night.date = "2026-12-18".to_owned();
+            nightly.night.begun_ms = vec![1];
+            nightly.night.sweep.pass = 1;
             write(&directory, &mut nightly).unwrap();
             let read = |name: &str| std::fs::read_to_string(directory.join(name)).unwrap();
             assert!(read("2026-12-18.json").contains(&format!("\"verdict\": \"{expected}\"")));

@@ -14,13 +14,13 @@ pub(super) fn text(nightly: &NightlyRun) -> String {
     if let Some(why) = nightly.incomplete_reason() {
         add("nightly", "completes".to_owned(), failure(why));
     }
-    let gaps = nightly.sweep.gaps();
+    let gaps = nightly.gaps();
     if !gaps.is_empty() {
         add("sweep", "fresh seeds".to_owned(), failure(gaps.join("\n")));
-    } else if nightly.groups.is_empty() {
+    } else if nightly.night.groups.is_empty() {
         add("sweep", "fresh seeds".to_owned(), Status::Pass);
     }
-    for group in groups(&nightly.groups) {
+    for group in groups(&nightly.night.groups) {
         let first = &group.messages[0];
         let text = format!("{} × {}\n{}", group.count, first.reason, first.repro);
         add("sweep", group.title, failure(text));
@@ -43,10 +43,10 @@ pub(super) fn text(nightly: &NightlyRun) -> String {
         };
         add(class, name.clone(), status);
     }
-    let name = format!("nightly {}", nightly.date);
+    let name = format!("nightly {}", nightly.night.date);
     junit::document(
         &name,
-        nightly.commit.as_deref().unwrap_or("unknown commit"),
+        nightly.night.commit.as_deref().unwrap_or("unknown commit"),
         &[Suite { name: name.clone(), cases }],
     )
 }
@@ -60,7 +60,7 @@ mod tests {
     fn a_missed_canary_is_a_failure() {
         let canary = Canary { bug: "R2".into(), wrong: "a < b".into(), ..Canary::default() };
         let mut nightly = NightlyRun { canaries: vec![canary], ..NightlyRun::default() };
-        nightly.sweep.pass = 1;
+        nightly.night.sweep.pass = 1;
         let text = text(&nightly);
         assert!(text.contains("tests=\"3\" failures=\"1\""), "{text}");
         assert!(

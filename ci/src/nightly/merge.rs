@@ -8,8 +8,8 @@ use std::path::{Component, Path, PathBuf};
 use clap::Args;
 use mettle_reports::sweep::groups;
 
-use super::record::{NightlyRun, Outcome, Sweep, Unreached};
-use super::{files, page, terminal};
+use super::record::{NightlyRun, Outcome, Unreached};
+use super::{files, terminal};
 
 /// The arguments of `cargo ci nightly-merge`.
 #[derive(Args)]
@@ -47,11 +47,10 @@ fn load(args: &MergeArgs) -> Result<Vec<NightlyRun>, String> {
         .map_err(|cause| format!("cannot read {}: {cause}", run.display()))?;
     let mut shards = Vec::new();
     for entry in entries.flatten() {
-        let Some(mut shard) = page::load_recent(&entry.path().join("nightly")).pop() else {
-            continue;
-        };
+        let mut records = mettle_sweep::nightly::load::<NightlyRun>(&entry.path().join("nightly"));
+        let Some((_, mut shard)) = records.nights.pop() else { continue };
         let prefix = format!("{}/{}/nightly/", args.run, entry.file_name().display());
-        for failure in &mut shard.groups {
+        for failure in &mut shard.night.groups {
             failure.relink(|path| format!("{prefix}{path}"));
         }
         shards.push(shard);
@@ -63,7 +62,8 @@ fn load(args: &MergeArgs) -> Result<Vec<NightlyRun>, String> {
 }
 
 fn merge(shards: Vec<NightlyRun>) -> Result<NightlyRun, String> {
-    let identity = |it: &NightlyRun| (it.commit.clone(), it.seed_base.clone(), it.shard_of().of);
+    let identity =
+        |it: &NightlyRun| (it.night.commit.clone(), it.seed_base.clone(), it.shard_of().of);
     let (expected, first) = (identity(&shards[0]), shards[0].shard_of());
     let mut by_number = BTreeMap::new();
     for shard in shards {
@@ -79,23 +79,32 @@ fn merge(shards: Vec<NightlyRun>) -> Result<NightlyRun, String> {
     }
     let missing_shards =
         first.siblings().map(|it| it.number).filter(|it| !by_number.contains_key(it)).collect();
-    let all = by_number.into_values().reduce(add).expect("there is a shard");
+    let mut all = by_number.into_values().reduce(add).expect("there is a shard");
     // The output directory knows the earlier nights, and a shard's does not.
-    let all = NightlyRun { shard: None, missing_shards, sightings: BTreeMap::new(), ..all };
+    all.night.sightings.clear();
+    let all = NightlyRun { shard: None, missing_shards, ..all };
     Ok(NightlyRun { is_unfinished: all.is_unfinished || !all.missing_shards.is_empty(), ..all })
 }
 
 fn add(mut all: NightlyRun, shard: NightlyRun) -> NightlyRun {
     all.is_unfinished |= shard.is_unfinished;
     all.error = all.error.or(shard.error);
-    all.date = all.date.min(shard.date);
+    all.night.date = all.night.date.min(shard.night.date);
     all.seconds = all.seconds.max(shard.seconds);
-    all.sweep = add_sweeps(all.sweep, shard.sweep);
-    all.groups.extend(shard.groups);
-    all.groups = groups(&all.groups).into_iter().flat_map(|it| it.messages).collect();
-    all.coverage.merge(&shard.coverage);
-    all.known.merge(shard.known);
-    all.known_exposure.merge(shard.known_exposure);
+    // A shard that ended before its sweep lists no gaps, although it reached nothing.
+    all.unreached = match (all.night.sweep.runs, shard.night.sweep.runs) {
+        (0, _) => shard.unreached,
+        (_, 0) => all.unreached,
+        _ => common_gaps(&all.unreached, &shard.unreached),
+    };
+    all.full_runs += shard.full_runs;
+    all.night.sweep.merge(&shard.night.sweep);
+    all.night.begun_ms.extend(shard.night.begun_ms);
+    all.night.groups.extend(shard.night.groups);
+    all.night.groups = groups(&all.night.groups).into_iter().flat_map(|it| it.messages).collect();
+    all.night.coverage.merge(&shard.night.coverage);
+    all.night.known.merge(shard.night.known);
+    all.night.known_exposure.merge(shard.night.known_exposure);
     all.sampled.extend(shard.sampled);
     if let Some(score) = shard.mutants {
         all.mutants.get_or_insert_default().add(score);
@@ -121,29 +130,6 @@ fn keep_worst<T>(all: &mut Vec<T>, more: Vec<T>, name: fn(&T) -> &String, fails:
     }
 }
 
-fn add_sweeps(a: Sweep, b: Sweep) -> Sweep {
-    // A shard that ended before its sweep lists no gaps, although it reached nothing.
-    if a.runs == 0 || b.runs == 0 {
-        return if a.runs == 0 { b } else { a };
-    }
-    Sweep {
-        seeds: a.seeds + b.seeds,
-        runs: a.runs + b.runs,
-        pass: a.pass + b.pass,
-        failed: a.failed + b.failed,
-        errors: a.errors + b.errors,
-        undecided: a.undecided + b.undecided,
-        repeated: a.repeated + b.repeated,
-        ok_operations: a.ok_operations + b.ok_operations,
-        checked_operations: a.checked_operations + b.checked_operations,
-        seconds: a.seconds.max(b.seconds),
-        core_seconds: a.core_seconds + b.core_seconds,
-        sim_seconds: a.sim_seconds + b.sim_seconds,
-        peak_mb: a.peak_mb.max(b.peak_mb),
-        unreached: common_gaps(&a.unreached, &b.unreached),
-    }
-}
-
 fn common_gaps(a: &Unreached, b: &Unreached) -> Unreached {
     let both = |of: fn(&Unreached) -> &BTreeSet<String>| of(a) & of(b);
     Unreached {
@@ -163,31 +149,45 @@ fn common_gaps(a: &Unreached, b: &Unreached) -> Unreached {
 #[cfg(test)]
 mod tests {
     use mettle_reports::sweep::{Failure, Shrunk};
+    use mettle_sweep::nightly::{Night, Totals};
 
     use super::*;
     use crate::nightly::record::{Canary, Part};
 
     fn shard(name: &str, unreached: &[&str]) -> NightlyRun {
-        let mut sweep = Sweep { seeds: 150, runs: 10, pass: 10, ..Sweep::default() };
-        sweep.unreached.methods = unreached.iter().map(|it| (*it).to_owned()).collect();
+        let sweep = Totals { runs: 10, pass: 10, ..Totals::default() };
+        let night = Night { date: "2026-12-18".into(), sweep, ..Night::default() };
+        let methods = unreached.iter().map(|it| (*it).to_owned()).collect();
+        let unreached = Unreached { methods, ..Unreached::default() };
         let canaries = vec![Canary { bug: "R2".into(), caught: true, ..Canary::default() }];
         let plans = vec![Part { name: "p".into(), outcome: Outcome::Pass, ..Part::default() }];
-        let (date, shard) = ("2026-12-18".into(), Some(name.into()));
-        NightlyRun { date, shard, sweep, canaries, plans, ..NightlyRun::default() }
+        let shard = Some(name.into());
+        NightlyRun {
+            night,
+            shard,
+            full_runs: 3000,
+            unreached,
+            canaries,
+            plans,
+            ..NightlyRun::default()
+        }
     }
 
     #[test]
     fn a_gap_counts_only_if_every_shard_has_it() {
         let all = merge(vec![shard("2/2", &["Put"]), shard("1/2", &["Txn"])]).unwrap();
-        assert_eq!((all.compute_verdict(), all.sweep.runs, all.canaries.len()), ("green", 20, 1));
+        assert_eq!(
+            (all.compute_verdict(), all.night.sweep.runs, all.canaries.len()),
+            ("green", 20, 1)
+        );
         let all = merge(vec![shard("2/2", &["Put"]), shard("1/2", &["Put", "Txn"])]).unwrap();
-        assert_eq!(all.sweep.gaps(), ["none of 300 seeds called Put"]);
+        assert_eq!(all.gaps(), ["none of 20 runs called Put"]);
     }
 
     #[test]
     fn a_failure_in_any_shard_makes_the_run_red() {
         let failures: [fn(&mut NightlyRun); 6] = [
-            |it| it.sweep.failed = 1,
+            |it| it.night.sweep.failed = 1,
             |it| it.canaries[0].caught = false,
             |it| it.plans[0].outcome = Outcome::Fail,
             |it| it.processes.outcome = Outcome::Fail,
@@ -208,7 +208,8 @@ mod tests {
         assert!(all.incomplete_reason().unwrap().contains("no results from shard 1, 3"));
         let twice = merge(vec![shard("1/2", &[]), shard("1/2", &[])]).unwrap_err();
         assert_eq!(twice, "two directories hold shard 1");
-        let other = NightlyRun { commit: Some("abc".into()), ..shard("2/2", &[]) };
+        let mut other = shard("2/2", &[]);
+        other.night.commit = Some("abc".into());
         assert!(merge(vec![shard("1/2", &[]), other]).unwrap_err().contains("different runs"));
     }
 
@@ -221,8 +222,8 @@ mod tests {
             let (report, small) = (Some("reports/x".into()), (number == 2).then_some(small));
             let mut failure = Failure::default();
             (failure.count, failure.report, failure.small) = (number, report, small);
-            nightly.groups.push(failure);
-            nightly.sweep.failed = number;
+            nightly.night.groups.push(failure);
+            nightly.night.sweep.failed = number;
             let own = directory.join(format!("run/s{number}/nightly"));
             std::fs::create_dir_all(&own).unwrap();
             files::write(&own, &mut nightly).unwrap();

@@ -6,11 +6,12 @@
 //!
 //! The verdict is red if a check failed, a cluster did not converge, the harness failed, a planted bug was missed, a
 //! saved plan failed, or an error ended the run early. It is also red if the sweep is inconclusive: a simulation's
-//! verdict is unknown, or coverage has gaps (`record::Sweep::gaps`).
+//! verdict is unknown, or coverage has gaps (`NightlyRun::gaps`).
 //!
 //! The output files are also written during the run, and say `unfinished` until it ends.
 
 mod canaries;
+mod etcd_canaries;
 mod files;
 mod junit;
 pub(crate) mod merge;
@@ -18,18 +19,17 @@ mod page;
 mod plans;
 mod record;
 mod sample;
-mod sightings;
 mod steps;
 mod sweep;
 mod terminal;
-mod trend;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::mutants::{self, MutantsArgs};
 use clap::Args;
-use mettle_sweep::{Date, Limits, Shard};
+use mettle_sweep::nightly::Night;
+use mettle_sweep::{Limits, Shard, now_ms};
 use record::NightlyRun;
 use sample::Sampler;
 
@@ -60,6 +60,9 @@ pub(crate) struct NightlyArgs {
     /// Count the failures that this file lists, instead of turning red
     #[arg(long, value_name = "FILE")]
     known: Option<PathBuf>,
+    /// Test this executable, such as etcd. The canaries are then the known bugs of its release
+    #[arg(long, value_name = "PATH")]
+    server: Option<PathBuf>,
 }
 
 fn hours(text: &str) -> Result<f64, String> {
@@ -89,8 +92,12 @@ pub(crate) fn run(root: &Path, args: &NightlyArgs) -> bool {
 fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
     let shard = args.shard.map(Ok).or_else(shard_of_job).transpose()?;
     args.known.iter().try_for_each(|it| sweep::check_known(root, it))?;
-    let date = Date::today().to_string();
-    let base = args.seed_base.clone().unwrap_or_else(|| date.clone());
+    let night = Night::begun_at(vec![now_ms()]);
+    let base = args.seed_base.clone().unwrap_or_else(|| night.date.clone());
+    let server = args.server.as_ref().map(|path| {
+        path.canonicalize().map_err(|cause| format!("--server {}: {cause}", path.display()))
+    });
+    let server = server.transpose()?.map(|path| path.display().to_string());
     let directory = root.join(OUTPUT_DIR);
     let reports = directory.join("reports");
     if reports.exists() {
@@ -101,8 +108,8 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
         .map_err(|cause| format!("cannot create {}: {cause}", reports.display()))?;
     let mut nightly = NightlyRun {
         is_unfinished: true,
-        date,
-        commit: steps::commit(root),
+        night,
+        server,
         seed_base: base,
         shard: shard.map(|it| it.to_string()),
         hours: args.hours,
@@ -112,7 +119,11 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
     // Overwrite the previous run's files now, so that they cannot be mistaken for this run's results.
     files::write(&directory, &mut nightly)?;
     let is_first = nightly.shard_of().number == 1;
-    nightly.error = parts(root, is_first && args.hours >= SLOW_TIER_HOURS, &mut nightly).err();
+    let result = match nightly.server.clone() {
+        Some(server) => executable_parts(root, &server, &mut nightly),
+        None => parts(root, is_first && args.hours >= SLOW_TIER_HOURS, &mut nightly),
+    };
+    nightly.error = result.err();
     nightly.is_unfinished = false;
     let written = files::write(&directory, &mut nightly);
     terminal::summary(&nightly, Path::new(OUTPUT_DIR));
@@ -121,7 +132,8 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
 
 /// Builds the binaries and runs the parts in order.
 fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<(), String> {
-    let (sweeper, with_processes) = steps::build(root, nightly.hours)?;
+    let sweeper = steps::build_simulator(root, nightly.hours)?;
+    let with_processes = steps::build_tests(root);
     let number = nightly.shard_of().number;
     let sample = MutantsArgs::fixed(nightly.shard_of());
     let is_long = nightly.hours >= SLOW_TIER_HOURS;
@@ -138,10 +150,34 @@ fn parts(root: &Path, runs_slow_tier: bool, nightly: &mut NightlyRun) -> Result<
     nightly.sampled = sampler.notes;
     let goes_on = || !limits.is_past(MUTANTS_UNTIL);
     nightly.mutants = built.map(|it| mutants::measure(root, &it, &sample, &goes_on)).transpose()?;
+    sweep_rest(root, &sweeper, &limits, nightly)
+}
+
+/// Runs the parts that apply to another server: the saved plans and planted bugs are those of `mettled`.
+fn executable_parts(root: &Path, server: &str, nightly: &mut NightlyRun) -> Result<(), String> {
+    let sweeper = steps::build_simulator(root, nightly.hours)?;
+    let limits = Limits::start(Duration::from_secs_f64(nightly.hours * 3600.0));
+    terminal::say(&nightly.title());
+    let seed = format!("{} {}", nightly.seed_base, nightly.shard_of().number);
+    let mut sampler = Sampler::new(seed, &limits);
+    nightly.canaries = etcd_canaries::run(root, server, &mut sampler)?;
+    nightly.sampled = sampler.notes;
+    "real processes".clone_into(&mut nightly.processes.name);
+    "they test only the built-in server".clone_into(&mut nightly.processes.note);
+    sweep_rest(root, &sweeper, &limits, nightly)
+}
+
+/// Sweeps for the rest of the time.
+fn sweep_rest(
+    root: &Path,
+    sweeper: &steps::Sweeper,
+    limits: &Limits,
+    nightly: &mut NightlyRun,
+) -> Result<(), String> {
     nightly.seconds = limits.elapsed().as_secs_f64();
     files::write(&root.join(OUTPUT_DIR), nightly)?;
     let hours = (limits.left().as_secs_f64() / 3600.0).max(nightly.hours * SWEEP_SHARE);
-    let swept = sweep::sweep(root, &sweeper, hours, nightly);
+    let swept = sweep::sweep(root, sweeper, hours, nightly);
     nightly.seconds = limits.elapsed().as_secs_f64();
     swept
 }

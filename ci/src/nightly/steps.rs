@@ -79,22 +79,17 @@ fn builds(command: &mut Command) -> bool {
     command.stdout(Stdio::null()).status().is_ok_and(|status| status.success())
 }
 
-/// Builds `cargo sim`, the simulator for the sweep, and the tests with real processes. The returned flag says whether
-/// those tests compiled.
-pub(super) fn build(root: &Path, hours: f64) -> Result<(Sweeper, bool), String> {
+/// Builds `cargo sim`, and the simulator for the sweep.
+pub(super) fn build_simulator(root: &Path, hours: f64) -> Result<Sweeper, String> {
     terminal::say("nightly: building the simulator; the clock starts after all builds");
     Sweeper::of_cargo(root, "sim")?;
-    let sweeper = Sweeper::build(root, hours)?;
-    terminal::say("nightly: building the tests with real processes (takes minutes the first time)");
-    Ok((sweeper, builds(cargo(root).args(PROCESSES).args(["--no-run", "--quiet"]))))
+    Sweeper::build(root, hours)
 }
 
-/// Returns the short hash of `HEAD`, or `None` outside a git checkout.
-pub(super) fn commit(root: &Path) -> Option<String> {
-    let mut git = Command::new("git");
-    let output = git.current_dir(root).args(["rev-parse", "--short", "HEAD"]).output().ok()?;
-    let text = String::from_utf8(output.stdout).ok().filter(|_| output.status.success())?;
-    Some(text.trim().to_owned())
+/// Builds the tests with real processes, and returns whether they compiled.
+pub(super) fn build_tests(root: &Path) -> bool {
+    terminal::say("nightly: building the tests with real processes (takes minutes the first time)");
+    builds(cargo(root).args(PROCESSES).args(["--no-run", "--quiet"]))
 }
 
 /// Runs `cargo sim … --json` and parses its output.

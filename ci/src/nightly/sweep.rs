@@ -1,6 +1,6 @@
-//! Runs the nightly sweep: one `sweep` command over fresh seeds of every swarm scenario, until the time limit.
+//! Runs the nightly sweep: one `sweep` command over fresh seeds until the time limit.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -8,41 +8,31 @@ use std::process::{Command, Output};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use mettle_reports::sweep::{Coverage, Group, KnownRuns};
 use mettle_sweep::Limits;
 use mettle_sweep::known::{self, Known};
+use mettle_sweep::nightly::{self, Night};
 use serde::Deserialize;
 
-use super::record::{NightlyRun, Sweep, Unreached};
+use super::record::{NightlyRun, Unreached};
 use super::steps::{Sweeper, stderr_tail};
 use super::{OUTPUT_DIR, terminal};
 
 /// The sweep ends after this many failures that are not known, which limits the disk space of reports and the time for shrinking.
 const FAILURES_MAX: &str = "20";
 
-/// The fields of `sweep --json` that a nightly run uses.
+/// The fields of `sweep --json` that the record of its night lacks.
 #[derive(Deserialize)]
 struct Summary {
-    runs: u64,
-    seeds: String,
-    repeated: u64,
-    pass: u64,
-    unknown: u64,
-    error: u64,
-    ok_operations: u64,
-    checked_operations: u64,
-    runs_per_core_hour: f64,
-    sim_seconds_per_cpu_second: f64,
-    peak_mb: f64,
-    groups: Vec<Group>,
-    known: KnownRuns,
-    #[serde(default)]
-    known_exposure: known::Exposure,
-    coverage: Coverage,
+    scenarios: BTreeMap<String, Usage>,
     /// Only the simulator links every action, so it makes this list.
     faults_never_fired: BTreeSet<String>,
     faults_without_effect: BTreeSet<String>,
     unreached: Unreached,
+}
+
+#[derive(Deserialize)]
+struct Usage {
+    runs: u64,
 }
 
 /// Validates a list of known failures now, and not only after the builds and the fixed parts.
@@ -62,17 +52,13 @@ pub(super) fn sweep(
     let (checkpoint, started) =
         (format!("{reports}/sweep.ndjson"), Limits::start(None::<Duration>));
     let mut command = sweeper.command(root);
-    command.args([
-        "sweep",
-        "scenarios/swarm",
-        "--fresh",
-        "--seed-base",
-        &nightly.seed_base,
-        "--hours",
-        &hours.to_string(),
-    ]);
+    match &nightly.server {
+        Some(server) => command.args(["sweep", "etcd/swarm", "--server", server]),
+        None => command.args(["sweep", "scenarios/swarm"]),
+    };
+    command.args(["--fresh", "--seed-base", &nightly.seed_base, "--hours", &hours.to_string()]);
     command.args(["--max-failures", FAILURES_MAX, "--same", "5%", "--shrink", "--json"]);
-    command.args(["--report-dir", &reports, "--checkpoint", &checkpoint]);
+    command.args(["--report-dir", &reports, "--nightly", &reports, "--checkpoint", &checkpoint]);
     command.args(nightly.shard.iter().flat_map(|shard| ["--shard", shard]));
     command.args(nightly.known_file.iter().flat_map(|file| ["--known", file]));
     let output = with_progress(command, &root.join(checkpoint), hours, &started);
@@ -80,8 +66,8 @@ pub(super) fn sweep(
     let summary = serde_json::from_slice(&output.stdout).map_err(|_| {
         format!("the sweep ended without a result ({}): {}", output.status, stderr_tail(&output))
     })?;
-    record(summary, nightly);
-    nightly.sweep.seconds = started.elapsed().as_secs_f64();
+    let swept = nightly::load(&root.join(reports)).nights.pop();
+    record(summary, swept.ok_or("the sweep wrote no record of its night")?.1, nightly);
     Ok(())
 }
 
@@ -110,46 +96,21 @@ fn with_progress(
     }
 }
 
-fn record(summary: Summary, nightly: &mut NightlyRun) {
-    let unreached = Unreached {
+/// Adopts the night that the sweep has recorded beside its reports.
+fn record(summary: Summary, swept: Night, nightly: &mut NightlyRun) {
+    nightly.unreached = Unreached {
         faults: summary.faults_never_fired,
         faults_without_effect: summary.faults_without_effect,
         ..summary.unreached
     };
-    let (first, end) = summary.seeds.split_once("..").unwrap_or_default();
-    nightly.first_seed = first.parse().unwrap_or(0);
-    // Each shard performs only some of a seed's runs, so the seed count is divided by the number of shards.
-    let shards = nightly.shard_of().of;
-    let core_seconds = summary.runs as f64 * 3600.0 / summary.runs_per_core_hour.max(0.001);
-    nightly.sweep = Sweep {
-        seeds: end.parse::<u64>().unwrap_or(0).saturating_sub(nightly.first_seed) / shards,
-        runs: summary.runs,
-        pass: summary.pass,
-        failed: summary.runs - summary.pass - summary.unknown,
-        errors: summary.error,
-        undecided: summary.unknown,
-        repeated: summary.repeated,
-        ok_operations: summary.ok_operations,
-        checked_operations: summary.checked_operations,
-        seconds: 0.0,
-        core_seconds,
-        sim_seconds: core_seconds * summary.sim_seconds_per_cpu_second,
-        peak_mb: summary.peak_mb,
-        unreached,
-    };
-    (nightly.coverage, nightly.known) = (summary.coverage, summary.known);
-    nightly.known_exposure = summary.known_exposure;
-    nightly.groups = summary.groups.into_iter().flat_map(|it| it.messages).collect();
-    for failure in &mut nightly.groups {
-        failure.relink(link);
+    let swarms = summary.scenarios.iter().filter(|(name, _)| name.starts_with("swarm/"));
+    nightly.full_runs = swarms.map(|(_, usage)| usage.runs).sum();
+    let Night { sweep, mut groups, known, known_exposure, coverage, .. } = swept;
+    for failure in &mut groups {
+        failure.relink(|path| format!("reports/{path}"));
     }
-}
-
-/// Converts a path relative to the workspace root into a link from the nightly page.
-fn link(path: &str) -> String {
-    // The link stays inside `target`, so that it also works in a copy of that directory.
-    let beside = || format!("../{}", path.strip_prefix("target/").unwrap_or(path));
-    path.strip_prefix(OUTPUT_DIR).map_or_else(beside, |rest| rest[1..].to_owned())
+    let own = std::mem::take(&mut nightly.night);
+    nightly.night = Night { sweep, groups, known, known_exposure, coverage, ..own };
 }
 
 #[cfg(test)]
@@ -159,26 +120,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_summary_becomes_counts_gaps_and_groups() {
-        let shrunk = json!({ "left": { "faults": 1, "operations": 2 }, "complete": true, "report": "target/shrunk/x", "repro": "small" });
-        let failure = json!({ "checker": "raft.one_leader", "count": 4, "report": "target/nightly/reports/x", "small": shrunk });
+    fn a_summary_and_a_night_become_counts_gaps_and_groups() {
         let summary = json!({
-            "runs": 10, "seeds": "100..106", "repeated": 1, "pass": 5, "unknown": 1, "ok_operations": 9,
-            "error": 1, "checked_operations": 8, "known": {},
-            "runs_per_core_hour": 3600.0, "sim_seconds_per_cpu_second": 2.0, "peak_mb": 1.0,
-            "groups": [{ "title": "", "count": 4, "messages": [failure] }], "coverage": {},
+            "scenarios": { "swarm/a": { "runs": 2 }, "swarm/b": { "runs": 1 }, "other": { "runs": 7 } },
             "faults_never_fired": ["added_action"], "faults_without_effect": ["kill"], "unreached": {},
         });
-        let mut nightly = NightlyRun { shard: Some("1/2".to_owned()), ..NightlyRun::default() };
-        record(serde_json::from_value(summary).unwrap(), &mut nightly);
-        assert_eq!((nightly.first_seed, nightly.sweep.seeds, nightly.sweep.failed), (100, 3, 4));
-        assert_eq!(nightly.sweep.rates().map(|(_, runs, _)| runs), [3, 1, 1]);
-        assert_eq!(Vec::from_iter(&nightly.sweep.unreached.faults), ["added_action"]);
-        let [group] = &nightly.groups[..] else { panic!("{:?}", nightly.groups) };
-        assert_eq!(
-            (&*group.checker, group.count, group.report.as_deref()),
-            ("raft.one_leader", 4, Some("reports/x"))
-        );
-        assert_eq!(json!(group.small)["report"], "../shrunk/x");
+        let night = json!({ "sweep": { "runs": 10 }, "groups": [{ "report": "x" }] });
+        let mut nightly = NightlyRun::default();
+        let summary = serde_json::from_value(summary).unwrap();
+        record(summary, serde_json::from_value(night).unwrap(), &mut nightly);
+        assert_eq!((nightly.full_runs, nightly.night.sweep.runs), (3, 10));
+        assert_eq!(Vec::from_iter(&nightly.unreached.faults), ["added_action"]);
+        assert_eq!(nightly.night.groups[0].report.as_deref(), Some("reports/x"));
     }
 }

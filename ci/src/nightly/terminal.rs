@@ -9,7 +9,6 @@ use anstream::{eprintln, println};
 use mettle_checker::display::printable;
 
 use super::record::{NightlyRun, Outcome, Part};
-use super::sightings;
 
 /// The maximum number of failures in the summary. The HTML page lists all of them.
 const GROUPS: usize = 4;
@@ -51,13 +50,13 @@ pub(super) fn summary(nightly: &NightlyRun, directory: &Path) {
 }
 
 fn text(nightly: &NightlyRun) -> String {
-    let sweep = &nightly.sweep;
+    let sweep = &nightly.night.sweep;
     let mut lines = vec![
-        format!("{}: {}", nightly.verdict.to_uppercase(), nightly.title()),
+        format!("{}: {}", nightly.night.verdict.to_uppercase(), nightly.title()),
         format!(
-            "  sweep      {} runs in {:.1} minutes, {:.0} per core-hour; {:.1} % of operations checked",
+            "  sweep      {} runs in {:.1} CPU-minutes, {:.0} per core-hour; {:.1} % of operations checked",
             sweep.runs,
-            sweep.seconds / 60.0,
+            sweep.core_seconds / 60.0,
             sweep.runs_per_core_hour(),
             sweep.checked_percent()
         ),
@@ -82,21 +81,14 @@ fn text(nightly: &NightlyRun) -> String {
     if !nightly.sampled.is_empty() {
         lines.push(format!("  sampled    {}", nightly.sampled.join(", ")));
     }
-    let known = nightly.known.lines().into_iter().chain(nightly.known_exposure.lines());
+    let known = nightly.night.known.lines().into_iter().chain(nightly.night.known_exposure.lines());
     lines.extend(known.map(|line| format!("  {line}")));
     let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|it| (format!("missed {}: {}", it.bug, it.wrong), &it.repro));
     let failed = nightly.failed_parts();
     let failed = failed.map(|Part { name, repro, .. }| (format!("failed {name}"), repro));
-    let (new, seen) = sightings::groups(nightly);
-    let groups =
-        new.iter().map(|(it, _)| ("NEW", it)).chain(seen.iter().map(|(it, _)| ("seen before", it)));
-    let groups = groups.map(|(age, group)| {
-        let it = &group.messages[0];
-        let small = it.small.as_ref().map(|small| format!(" (shrunk to {})", small.size_text()));
-        let small = small.unwrap_or_default();
-        (format!("{age}: {} × {}{small}", group.count, group.title), &it.repro)
-    });
+    let failures = nightly.night.failures();
+    let groups = failures.iter().map(|(title, repro)| (title.clone(), repro));
     let bad: Vec<_> = groups.chain(missed).chain(failed).collect();
     for (what, repro) in bad.iter().take(GROUPS) {
         lines.push(format!("  {what}\n    {repro}"));
@@ -104,7 +96,7 @@ fn text(nightly: &NightlyRun) -> String {
     if bad.len() > GROUPS {
         lines.push(format!("  and {} more", bad.len() - GROUPS));
     }
-    if let [gap, others @ ..] = sweep.gaps().as_slice() {
+    if let [gap, others @ ..] = nightly.gaps().as_slice() {
         let more = if others.is_empty() { "" } else { "; see the page for more gaps" };
         lines.push(format!("  coverage   {gap}{more}"));
     }

@@ -41,6 +41,10 @@ pub struct Failure {
     /// The kinds of fault and the directed tests of that run.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<String>,
+    /// Whether the message quotes the system, so that only [`Failure::sentence`] tells causes apart.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_quoted: bool,
 }
 
 /// A failed run that `shrink` has reduced.
@@ -125,7 +129,8 @@ impl Failure {
 
     /// Returns the kind of violation, unless only the message tells causes apart, as with two panics.
     pub(super) fn anomaly(&self) -> Option<&str> {
-        let is_generic = self.verdict == "error" || QUOTING.contains(&&*self.checker);
+        let is_generic =
+            self.is_quoted || self.verdict == "error" || QUOTING.contains(&&*self.checker);
         anomaly::split(&self.reason).0.filter(|_| !is_generic)
     }
 

@@ -64,6 +64,12 @@ pub fn coverage_sections(coverage: &Coverage) -> String {
     [matrix(coverage), checks(coverage), faults(coverage)].concat()
 }
 
+/// Renders the tables of checks and faults without the matrix, whose features are those of etcd.
+#[doc(hidden)]
+pub fn table_sections(coverage: &Coverage) -> String {
+    checks(coverage) + &faults(coverage)
+}
+
 /// Renders a collapsed list, or nothing if it is empty.
 pub fn list<'a>(title: &str, items: impl IntoIterator<Item = &'a String>) -> String {
     let items: Vec<String> = items.into_iter().map(|it| format!("<li>{}</li>", xml(it))).collect();

@@ -171,10 +171,13 @@ fn around(lines: &[Line], at_ns: u64) -> [Vec<String>; 2] {
 }
 
 pub(crate) fn command(verb: &str, directory: &Path) -> String {
-    let path = directory.display().to_string();
-    let is_plain = path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it));
-    let path = if is_plain { path } else { format!("'{}'", path.replace('\'', r"'\''")) };
-    format!("{} {verb} {path}", TOOL.get().unwrap_or(&"cargo mettle"))
+    let path = mettle_sweep::shell_word(&directory.to_string_lossy());
+    format!("{} {verb} {path}", tool())
+}
+
+/// Returns the command that the user runs.
+pub(crate) fn tool() -> &'static str {
+    TOOL.get().unwrap_or(&"cargo mettle")
 }
 
 pub(crate) fn export_command(directory: &Path) -> String {

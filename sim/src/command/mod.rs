@@ -71,6 +71,6 @@ pub(crate) use run::run;
 pub(crate) use same::same;
 pub(crate) use save::save;
 pub(crate) use schema::schema;
-pub(crate) use shrink::{PlanSize, read, shrink, shrink_of_test};
+pub(crate) use shrink::{read, shrink, shrink_of_test};
 pub(crate) use sweep::{merge, sweep};
 pub(crate) use why::why;

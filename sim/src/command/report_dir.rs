@@ -1,6 +1,6 @@
 //! Names report directories, and adds the results of later analyses to a report's HTML page.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use mettle_cluster::target::executable::Manifest;
 use mettle_reports::html::{self, PageAddition};
@@ -96,11 +96,8 @@ pub(super) fn page_at(report: &Path, checker: &str) -> String {
 
 /// Returns the relative path from one directory to another, such as `../../shrunk/x`.
 pub(super) fn relative_path(from: &Path, to: &Path) -> Result<PathBuf, HarnessError> {
-    let (from, to) = (absolute(from)?, absolute(to)?);
-    let shared = from.components().zip(to.components()).take_while(|(one, other)| one == other);
-    let shared = shared.count();
-    let up = from.components().skip(shared).map(|_| Component::ParentDir);
-    Ok(up.chain(to.components().skip(shared)).collect())
+    mettle_sweep::relative_path(from, to)
+        .map_err(|cause| HarnessError::Path { path: to.to_owned(), cause })
 }
 
 #[cfg(test)]
@@ -136,12 +133,5 @@ mod tests {
         assert!(extra_plants.ends_with("x-S5"), "{extra_plants:?}");
         assert_eq!(folder("target/shrunk/faults-x-7/plan.json"), "shrunk-faults-x-7");
         assert_eq!(folder("target/reports/faults-x-7/plan.json"), "faults-x-7", "the same run");
-    }
-
-    #[test]
-    fn a_relative_path_goes_through_the_common_ancestor() {
-        let relative_path =
-            relative_path(Path::new("target/reports/x-7"), Path::new("target/shrunk/x-7")).unwrap();
-        assert_eq!(relative_path, Path::new("../../shrunk/x-7"));
     }
 }

@@ -7,6 +7,7 @@ use mettle_reports::commands::Commands;
 use mettle_scenarios::Plan;
 use mettle_scenarios::invocation::command as sim;
 use mettle_scenarios::planted::Plant;
+use mettle_sweep::{command_line, shell_word};
 
 use crate::args::RealArgs;
 use crate::parent::Program;
@@ -35,8 +36,7 @@ pub(super) fn real(file: &Path, args: &RealArgs, plan: &Plan) -> String {
 
 /// Returns the command line of the current process.
 pub(super) fn typed() -> String {
-    let words = std::env::args_os().skip(1).map(|word| shell_word(&word.to_string_lossy()));
-    std::iter::once(sim().to_owned()).chain(words).collect::<Vec<_>>().join(" ")
+    command_line(sim(), std::env::args_os().skip(1))
 }
 
 /// Returns the `run` command for a saved plan, on the built-in server.
@@ -100,14 +100,6 @@ pub(crate) fn quoted(path: &Path) -> String {
         path.insert_str(0, "./");
     }
     shell_word(&path)
-}
-
-fn shell_word(word: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "/._-+=:,@%".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

@@ -123,7 +123,7 @@ impl Failing {
         );
         let (report, smallest, page) = match shrunk {
             Ok(shrunk) => {
-                let command::PlanSize { faults, operations, .. } = shrunk.left;
+                let mettle_sweep::PlanSize { faults, operations, .. } = shrunk.left;
                 (small, Some(Smallest { faults, operations }), shrunk.page)
             }
             // For example, a run that failed for too little activity cannot be shrunk.

@@ -9,10 +9,13 @@ pub struct Date(pub u64);
 
 impl Date {
     /// Returns the real date.
-    #[allow(clippy::disallowed_methods, reason = "the parent needs the real date")]
     pub fn today() -> Date {
-        let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        Date::after(since.as_secs() / 86_400)
+        Date::at(now_ms())
+    }
+
+    /// Returns the date of a time in milliseconds since the Unix epoch.
+    pub fn at(unix_ms: u64) -> Date {
+        Date::after(unix_ms / 86_400_000)
     }
 
     /// Returns the date that is `days` days after 1970-01-01.
@@ -30,6 +33,12 @@ impl Date {
         };
         Date(year * 10_000 + month * 100 + day)
     }
+}
+
+/// Returns the real time, in milliseconds since the Unix epoch.
+#[allow(clippy::disallowed_methods, reason = "the parent needs the real time")]
+pub fn now_ms() -> u64 {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis() as u64
 }
 
 impl fmt::Display for Date {

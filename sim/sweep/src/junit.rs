@@ -9,22 +9,24 @@ use crate::{Outcome, RunRecord, known};
 
 /// The test cases so far.
 #[derive(Debug, Default)]
-pub struct Junit {
-    /// By scenario and seed.
-    cases: BTreeMap<String, BTreeMap<u64, Case>>,
+pub(crate) struct Junit {
+    /// By scenario, seed and name.
+    cases: BTreeMap<String, BTreeMap<(u64, String), Case>>,
     /// Each run's known failures and what it did not check, by the class and name of its case.
     notes: BTreeMap<(String, String), Vec<String>>,
 }
 
 impl Junit {
     /// Adds the case of a run.
-    pub fn add(&mut self, run: &RunRecord) {
+    pub(crate) fn add(&mut self, run: &RunRecord) {
         let status = run.finding().map_or(Status::Pass, |(verdict, finding)| {
-            let text = format!("{}\n{}", finding.reason, Build::current().annotate(&run.repro));
+            let text = format!("{}\n{}", finding.reason, run.annotated_repro());
             let problem = Problem { kind: finding.checker, text };
             if verdict == "error" { Status::Error(problem) } else { Status::Failure(problem) }
         });
-        let (class, name) = (run.scenario.clone(), format!("seed {}", run.seed));
+        let class = run.scenario.clone();
+        let point = run.crash_point.as_ref().map(|point| format!(", crash point {point}"));
+        let name = format!("seed {}{}", run.seed, point.unwrap_or_default());
         if let Outcome::Verdict(verdict) = &run.judged {
             let known = known::counted(verdict).filter_map(|(_, note)| Some(note?.reason.clone()));
             for line in known.chain(verdict.not_checked().map(|it| format!("not checked: {it}"))) {
@@ -32,11 +34,14 @@ impl Junit {
             }
         }
         let case = Case { class, name, seconds: Some(run.cpu_seconds), status };
-        self.cases.entry(run.scenario.clone()).or_default().insert(run.seed, case);
+        self.cases
+            .entry(run.scenario.clone())
+            .or_default()
+            .insert((run.seed, case.name.clone()), case);
     }
 
     /// Returns the XML. A `shortfall` of the sweep as a whole adds an error case, so that CI does not show a pass.
-    pub fn print(&self, command: &str, shortfall: Option<&str>) -> String {
+    pub(crate) fn print(&self, command: &str, shortfall: Option<&str>) -> String {
         let incomplete = shortfall.map(|reason| {
             let status = Status::Error(Problem { kind: "incomplete".into(), text: reason.into() });
             let case =
@@ -62,18 +67,9 @@ mod tests {
     #[test]
     fn special_characters_in_a_reason_are_escaped() {
         let mut junit = Junit::default();
-        junit.add(&RunRecord {
-            scenario: "test/x".to_owned(),
-            seed: 7,
-            faults: Vec::new(),
-            request: Vec::new(),
-            judged: Outcome::Error("a < b && \"c\" ]]>\u{1b}[0m\nmore".to_owned()),
-            cpu_seconds: 0.25,
-            peak_mb: 1.5,
-            repeated: false,
-            report: None,
-            repro: "cargo sim run 'x>y'".to_owned(),
-        });
+        let error = Outcome::Error("a < b && \"c\" ]]>\u{1b}[0m\nmore".to_owned());
+        let run = RunRecord::new("test/x", 7, error, "cargo sim run 'x>y'".to_owned());
+        junit.add(&RunRecord { cpu_seconds: 0.25, ..run });
         expect_test::expect![[r#"
             <?xml version="1.0" encoding="UTF-8"?>
             <testsuites name="cargo sim sweep" tests="2" failures="0" errors="2" time="0.250">
@@ -88,7 +84,7 @@ mod tests {
                 <testcase classname="test/x" name="seed 7" time="0.250">
                   <error type="harness" message="a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u001b[0m">a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u001b[0m
             more
-            cargo sim run 'x&gt;y'  # build unknown commit, unknown compiler</error>
+            cargo sim run 'x&gt;y'</error>
                 </testcase>
               </testsuite>
             </testsuites>

@@ -1,7 +1,7 @@
 //! The result of one run of a sweep, which is also one line of a checkpoint file.
 
 use mettle_checker::build::Build;
-use mettle_reports::verdict::{Finding, Status, Verdict};
+use mettle_reports::verdict::{Bucket, Finding, Status, Verdict};
 use serde::{Deserialize, Serialize};
 
 /// The result of one run.
@@ -30,6 +30,24 @@ pub struct RunRecord {
     pub report: Option<String>,
     /// The command that reproduces the run.
     pub repro: String,
+    /// What identifies the failure, if the harness knows that better than its message and faults do.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<Cause>,
+    /// The name of the run's crash point, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash_point: Option<String>,
+    /// The further runs of the same seed, each with another crash point.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub others: Vec<RunRecord>,
+}
+
+/// What two failures share if they probably have one cause.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Cause {
+    /// The check, and the words that matter.
+    pub bucket: Bucket,
+    /// Whether those are the system's own words, such as an error message.
+    pub is_quoted: bool,
 }
 
 /// A verdict, or the message of a harness error.
@@ -43,6 +61,30 @@ pub enum Outcome {
 }
 
 impl RunRecord {
+    /// Describes a run that has no report, and whose cost is not known.
+    pub fn new(scenario: &str, seed: u64, judged: Outcome, repro: String) -> RunRecord {
+        RunRecord {
+            scenario: scenario.to_owned(),
+            seed,
+            faults: Vec::new(),
+            request: Vec::new(),
+            judged,
+            cpu_seconds: 0.0,
+            peak_mb: 0.0,
+            repeated: false,
+            report: None,
+            repro,
+            cause: None,
+            crash_point: None,
+            others: Vec::new(),
+        }
+    }
+
+    /// Returns this run and the others of its seed.
+    pub(crate) fn with_others(&self) -> impl Iterator<Item = &RunRecord> {
+        std::iter::once(self).chain(&self.others)
+    }
+
     /// Returns the verdict's name and the primary finding, or `None` if the run passed.
     pub fn finding(&self) -> Option<(&'static str, Finding)> {
         let (name, status, checker, reason) = match &self.judged {
@@ -61,16 +103,22 @@ impl RunRecord {
         Some((name, finding))
     }
 
+    /// Returns the command that reproduces the run, and the commit that it needs, if that is known.
+    pub(crate) fn annotated_repro(&self) -> String {
+        let build = Build::current();
+        if build.commit.is_some() { build.annotate(&self.repro) } else { self.repro.clone() }
+    }
+
     /// Formats a failure as one line of progress output. Returns `None` if the run passed.
     pub fn failure_line(&self) -> Option<String> {
-        let RunRecord { scenario, seed, repro, .. } = self;
+        let RunRecord { scenario, seed, .. } = self;
         let (name, Finding { checker, reason, .. }) = self.finding()?;
         let checker = mettle_scenarios::checks::id(&checker);
         let brief = reason.lines().next().unwrap_or_default();
         let report = self.report.as_ref();
         let shown =
             report.map_or_else(String::new, |folder| format!("; report {folder}/index.html"));
-        let repro = Build::current().annotate(repro);
+        let repro = self.annotated_repro();
         Some(format!("{name}: {scenario} seed {seed}: {checker}: {brief}{shown}; {repro}"))
     }
 }

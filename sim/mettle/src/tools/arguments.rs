@@ -2,18 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
+use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, value_parser};
+use mettle_sweep::flags::{MergeFlags, SweepFlags};
 
 use crate::FileSystem;
+
+const REPORT_DIR: &str = "Write the reports here [default: target/simulations/NAME]";
 
 /// A command, with the values of its options.
 pub(super) struct Arguments {
     pub(super) verb: String,
-    values: ArgMatches,
+    pub(super) values: ArgMatches,
 }
 
 impl Arguments {
@@ -97,6 +99,8 @@ pub(super) fn grammar() -> Command {
         )
         .arg(check),
         sweep(),
+        MergeFlags::augment_args(Command::new("merge"))
+            .about("Combine the checkpoint files of a sweep's shards"),
     ];
     let about =
         "Investigates the report of a simulation test, by starting the test program that it names";
@@ -117,8 +121,6 @@ pub(super) fn standalone_grammar() -> Command {
             .action(ArgAction::Append),
         option("plan", "FILE", "Take the faults and operations from a saved plan")
             .value_parser(value_parser!(PathBuf)),
-        option("report-dir", "DIR", "Write the reports here [default: target/simulations/NAME]")
-            .value_parser(value_parser!(PathBuf)),
     ];
     let file = |arg: Arg| arg.value_name("FILE").help("The system file, such as redis.toml");
     let run =
@@ -128,13 +130,20 @@ pub(super) fn standalone_grammar() -> Command {
                 .value_parser(value_parser!(u64)),
             option("known", "FILE", "Count the failures that this file lists, instead of failing")
                 .value_parser(value_parser!(PathBuf)),
+            option("report-dir", "DIR", REPORT_DIR).value_parser(value_parser!(PathBuf)),
         ]);
-    let shrinking = option("shrink-seconds", "S", "Shrink a failure for at most this many seconds");
     let sweep = sweep()
         .about("Run a system file with many seeds, and shrink the first failure")
         .mut_arg("REPORT", file)
-        .mut_arg("seeds", |arg| arg.required(false).default_value("0..10"))
-        .arg(shrinking.value_parser(value_parser!(u64)).default_value("60"));
+        .mut_arg("report-dir", |arg| arg.help(REPORT_DIR))
+        .mut_arg("seeds", |_| {
+            option(
+                "seeds",
+                "SEEDS",
+                "Seeds and ranges, such as 0..100 (100 excluded) or 3,9 [default: 0..10]",
+            )
+            .value_parser(str::parse::<mettle_sweep::Seeds>)
+        });
     let of_reports = grammar()
         .get_subcommands()
         .filter(|it| it.get_name() != "sweep")
@@ -182,40 +191,29 @@ fn export() -> Command {
 }
 
 fn sweep() -> Command {
-    Command::new("sweep").about("Run the test with other seeds").args([
+    let command = Command::new("sweep").about("Run the test with other seeds").arg(
         path("REPORT", "Any report directory of the test, or the directory that holds them")
             .required(true),
-        option("seeds", "SEEDS", "The seeds, such as 0..1000 (1000 excluded)")
-            .value_parser(seeds)
-            .required(true),
-        option("max-seconds", "S", "Start no more runs after this many seconds")
-            .value_parser(value_parser!(u64)),
-        option("crash-points", "N", "Also try up to this many crash points of each seed")
-            .value_parser(value_parser!(usize)),
-        option("known", "FILE", "Count the failures that this file lists, instead of failing")
-            .value_parser(value_parser!(PathBuf)),
-        flag("twice", "Run each seed twice, and fail if the runs differ"),
-        flag(
-            "keep-going",
-            "Continue after a failure, group the failures, and shrink the first of each group",
-        ),
-        option(
-            "file-system",
-            "PROFILE",
-            "Replace the test's file-system profile: posix, journalled or unordered",
-        )
-        .value_parser(file_system),
-    ])
+    );
+    let shrinks =
+        "Shrink each example for at most this many seconds; 0 for not at all [default: 60]";
+    SweepFlags::augment_args(command)
+        .mut_arg("shrink-seconds", |arg| arg.help(shrinks))
+        .mut_arg("keep-going", |arg| arg.help("Continue after a failure, and group the failures"))
+        .args([
+            option("crash-points", "N", "Also try up to this many crash points of each seed")
+                .value_parser(value_parser!(usize)),
+            option(
+                "file-system",
+                "PROFILE",
+                "Replace the test's file-system profile: posix, journalled or unordered",
+            )
+            .value_parser(file_system),
+        ])
 }
 
 fn node(text: &str) -> Result<u32, &'static str> {
     text.strip_prefix('m').unwrap_or(text).parse().map_err(|_| "write a node's name, such as m2")
-}
-
-fn seeds(text: &str) -> Result<Range<u64>, &'static str> {
-    let ends =
-        text.split_once("..").and_then(|(first, end)| Some(first.parse().ok()?..end.parse().ok()?));
-    ends.ok_or("write a range, such as 0..1000")
 }
 
 fn file_system(text: &str) -> serde_json::Result<FileSystem> {

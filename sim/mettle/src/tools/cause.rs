@@ -1,6 +1,6 @@
 //! Tells failures apart by the error or the panic that they quote, which a finding's bucket mostly omits.
 
-use mettle_reports::verdict::{Bucket, Finding};
+use mettle_reports::verdict::{Bucket, Finding, Verdict};
 
 use crate::rules::{CONVERGE, GRACEFUL_STOP, NO_ERROR, NO_EXIT, NO_PANIC};
 
@@ -32,6 +32,11 @@ pub(super) fn quoted(finding: &Finding) -> Option<Bucket> {
 /// Returns what two findings share if they probably have one cause.
 pub(super) fn signature(finding: &Finding) -> Bucket {
     quoted(finding).unwrap_or_else(|| finding.bucket())
+}
+
+/// Returns the kinds of fault that fired in a run.
+pub(super) fn fired_faults(verdict: &Verdict) -> Vec<String> {
+    verdict.faults.iter().filter(|fault| fault.fired > 0).map(|fault| fault.name.clone()).collect()
 }
 
 /// Skips an operation's `Debug` text, which has colons only within brackets.

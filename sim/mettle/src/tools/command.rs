@@ -14,10 +14,10 @@ use super::arguments::{Arguments, grammar};
 use super::export::Export;
 use super::failure::{EXIT_ERROR, describe, wanted};
 use super::runner::Runner;
-use super::{Problem, printable_lines, say};
+use super::{Problem, printable_lines, say, sweep_command};
 use crate::job::Judged;
 use crate::rules::Rules;
-use crate::{FileSystem, known, planner, saved};
+use crate::{FileSystem, planner, saved};
 
 fn parse(arguments: Vec<OsString>) -> Result<Arguments, u8> {
     Arguments::parse(grammar(), arguments).map_err(|error| explain(&error))
@@ -45,6 +45,7 @@ pub fn cargo_mettle() -> u8 {
     let arguments: Vec<OsString> =
         std::env::args_os().skip(1).skip_while(|argument| argument == "mettle").collect();
     let report = match parse(arguments.clone()) {
+        Ok(command) if command.verb == "merge" => return sweep_command::merge(&command),
         Ok(command) => command.report(),
         Err(code) => return code,
     };
@@ -56,8 +57,11 @@ pub fn cargo_mettle() -> u8 {
 
 /// Carries out a command within the test. Returns its exit code.
 pub(super) fn main(runner: Result<Runner, Problem>, arguments: Vec<OsString>) -> u8 {
-    parse(arguments)
-        .map_or_else(|code| code, |command| finish(runner.and_then(|it| it.carry_out(&command))))
+    match parse(arguments) {
+        Ok(command) if command.verb == "sweep" => sweep_command::sweep(runner, &command),
+        Ok(command) => finish(runner.and_then(|runner| runner.carry_out(&command))),
+        Err(code) => code,
+    }
 }
 
 /// Prints the result of a command, and returns its exit code.
@@ -109,20 +113,6 @@ impl Runner {
                     Status::Pass,
                 ))
             }
-            "sweep" => {
-                let (rules, search) = (&mut self.test.system.rules, &mut self.test.search);
-                if let Some(file) = arguments.get::<PathBuf>("known") {
-                    rules.known =
-                        Some(known::load(&program::resolve(&file)).map_err(Problem::Error)?);
-                }
-                rules.file_system = arguments.get("file-system").unwrap_or(rules.file_system);
-                (search.seeds, search.time_limit) =
-                    (arguments.get("seeds"), arguments.time_limit());
-                search.crash_points = arguments.get("crash-points").unwrap_or(search.crash_points);
-                search.twice |= arguments.has("twice");
-                search.keeps_going |= arguments.has("keep-going");
-                Ok((self.sweep()?.to_string(), Status::Pass))
-            }
             verb => unreachable!("the grammar has no command `{verb}`"),
         }
     }
@@ -153,6 +143,10 @@ impl Runner {
             Some(rules) => self.test.system.rules = rules,
             None => self.test.system.rules.file_system = FileSystem::Posix,
         }
+        self.read_files(report)
+    }
+
+    pub(super) fn read_files(&self, report: &Path) -> Result<(Plan, Verdict), Problem> {
         let (plan, verdict) = (report.join("plan.json"), report.join("verdict.json"));
         let in_file = |path: &Path, error: &dyn std::fmt::Display| {
             Problem::Error(format!("{}: {error}", path.display()))

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use mettle_checker::display::time;
 use mettle_reports::verdict::{Finding, Status, Verdict};
+pub(super) use mettle_sweep::driver::EXIT_ERROR;
+use mettle_sweep::driver::Shrunk;
 
 use super::printable_lines;
 use super::profile::PROFILE;
@@ -14,9 +16,6 @@ use crate::executables::CPU;
 use crate::job::Judged;
 use crate::report::{command, commands, export_command};
 use crate::verdict::SHARING;
-
-/// The exit code of a command that has no verdict, as with `cargo sim`.
-pub(super) const EXIT_ERROR: u8 = 4;
 
 /// The reason why a test does not pass.
 #[derive(Debug)]
@@ -51,6 +50,8 @@ pub struct Failure {
     pub others: Vec<Failure>,
     pub(super) status: Status,
     pub(super) text: String,
+    /// The smallest run, as a sweep records it.
+    pub(super) shrunk: Shrunk,
 }
 
 impl Problem {

@@ -4,7 +4,8 @@
 //! |---|---|
 //! | `runner` | runs jobs in child processes |
 //! | `sequence` | finds one of several simulations in a test |
-//! | `sweep` | runs seeds and crash points |
+//! | `sweep`, `seed_runs` | run seeds and crash points, with the driver of `mettle-sweep` |
+//! | `sweep_command` | the commands `sweep` and `merge` |
 //! | `cause`, `groups` | tell failures apart, and report one of each group |
 //! | `profile` | tries a failure on the journalled file system |
 //! | `export` | writes a crashed node's disk |
@@ -24,11 +25,13 @@ mod from_file;
 mod groups;
 mod profile;
 mod runner;
+mod seed_runs;
 mod sequence;
 mod shrink;
 mod standalone;
 mod summary;
 mod sweep;
+mod sweep_command;
 mod why;
 
 use std::io::Write as _;
@@ -86,8 +89,6 @@ pub(crate) struct Search {
     pub(crate) twice: bool,
     pub(crate) keeps_going: bool,
     pub(crate) shrink_for: Duration,
-    /// No further seed starts after this time.
-    time_limit: Option<Duration>,
 }
 
 impl Default for Search {
@@ -100,7 +101,6 @@ impl Default for Search {
             twice: false,
             keeps_going: false,
             shrink_for: Duration::from_mins(1),
-            time_limit: None,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::process::Output;
 use mettle_checker::display::abridged;
 use mettle_reports::program::{CALLER_DIRECTORY, Program};
 use mettle_scenarios::{Plan, Scenario, seeds};
-use mettle_sweep::child::{self, Forward};
+use mettle_sweep::child::{self, Cost, Forward};
 
 use super::{Problem, Test, say};
 use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER};
@@ -37,6 +37,8 @@ pub(super) struct Runner {
     pub(super) program: Program,
     /// Where the test's reports go.
     pub(super) directory: PathBuf,
+    /// The number of parallel runs.
+    pub(super) jobs: usize,
 }
 
 impl Runner {
@@ -81,7 +83,7 @@ impl Runner {
         test.system.rules.known =
             test.known.as_deref().map(known::load).transpose().map_err(Problem::Error)?;
         test.system.rules.file_system = test.file_system.unwrap_or(test.system.rules.file_system);
-        Ok(Runner { test, plans, name, program, directory })
+        Ok(Runner { test, plans, name, program, directory, jobs: mettle_sweep::pool::cores() })
     }
 
     pub(super) fn with_seeds_from_environment(mut self) -> Result<Runner, Problem> {
@@ -126,14 +128,21 @@ impl Runner {
     }
 
     pub(super) fn run(&self, job: &Job) -> Result<Judged, Problem> {
+        self.run_and_add(job, &mut Cost::default())
+    }
+
+    /// Runs a job, and adds what it has cost to `total`.
+    pub(super) fn run_and_add(&self, job: &Job, total: &mut Cost) -> Result<Judged, Problem> {
         let failed = |mut reason: String| {
             if job.rules.settings.is_some() {
                 reason = system_file::with_keys(&reason);
             }
             Problem::Error(format!("seed {} has no verdict: {reason}", job.plan.seed))
         };
-        let Output { status, stdout, stderr } =
+        let (Output { status, stdout, stderr }, cost) =
             self.child(job).map_err(|error| failed(format!("cannot start a child: {error}")))?;
+        total.cpu_seconds += cost.cpu_seconds;
+        total.peak_mb = total.peak_mb.max(cost.peak_mb);
         let stdout = String::from_utf8_lossy(&stdout);
         let Some((_, result)) = stdout.rsplit_once(MARKER) else {
             let stderr = abridged(&String::from_utf8_lossy(&stderr), STDERR_CHARS);
@@ -142,13 +151,14 @@ impl Runner {
         match serde_json::from_str(result).map_err(|error| failed(error.to_string()))? {
             Ok(judged) => Ok(judged),
             Err(Aborted { stuck: Some(place), .. }) if job.delays.len() < DELAYS_MAX => {
-                self.run(&Job { delays: [&job.delays[..], &[place]].concat(), ..job.clone() })
+                let delays = [&job.delays[..], &[place]].concat();
+                self.run_and_add(&Job { delays, ..job.clone() }, total)
             }
             Err(Aborted { reason, .. }) => Err(failed(reason)),
         }
     }
 
-    fn child(&self, job: &Job) -> io::Result<Output> {
+    fn child(&self, job: &Job) -> io::Result<(Output, Cost)> {
         mettle_libc::fix_addresses();
         let mut command =
             self.program.command(&[CHILD.into(), job.rules.earlier_runs.to_string().into()]);
@@ -163,6 +173,6 @@ impl Runner {
         if std::env::temp_dir().starts_with(mettle_libc::DATA_DIR) {
             command.env("TMPDIR", "/tmp");
         }
-        child::run(&mut command, &job.encode()?, &Forward::default()).map(|(output, _)| output)
+        child::run(&mut command, &job.encode()?, &Forward::default())
     }
 }

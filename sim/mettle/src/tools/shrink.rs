@@ -1,5 +1,6 @@
 //! Shrinks a failed run with the search of `mettle-plans`, and writes the smallest run's report.
 
+use std::collections::BTreeSet;
 use std::io::IsTerminal as _;
 use std::path::Path;
 use std::time::Duration;
@@ -10,9 +11,10 @@ use mettle_reports::html::{self, PageAddition};
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
-use mettle_sweep::{Limits, pool};
+use mettle_sweep::driver::Shrunk;
+use mettle_sweep::{Circumstances, Limits, PlanSize, pool};
 
-use super::cause::signature;
+use super::cause::{fired_faults, signature};
 use super::failure::{describe, wanted};
 use super::runner::Runner;
 use super::{Failure, Problem, say};
@@ -91,7 +93,7 @@ impl Evaluator for Runs<'_> {
             let is_spurious = self.needs_faults && self.fails_without_faults(&plan);
             (!is_spurious).then_some(Ok(Hit { place, smallest: Smallest { plan, found } }))
         };
-        let hit = pool::first(0..candidates, pool::cores(), work).transpose()?;
+        let hit = pool::first(0..candidates, self.runner.jobs, work).transpose()?;
         // A search takes minutes. In a log, these lines would bury the result.
         if let Some(hit) = hit.as_ref().filter(|_| std::io::stderr().is_terminal()) {
             say(&format!("mettle: shrunk to {}", size(&hit.smallest.plan)));
@@ -113,6 +115,25 @@ fn size(plan: &Plan) -> String {
     )
 }
 
+fn shrunk(plan: &Plan, judged: &Judged, complete: bool, report: &Path) -> Shrunk {
+    let steps = plan.tape.iter().flat_map(|tape| &tape.steps);
+    let clients: BTreeSet<_> = steps.map(|step| step.name.client).collect();
+    Shrunk {
+        complete,
+        left: PlanSize {
+            faults: plan.faults.len() as u64,
+            operations: operations(plan) as u64,
+            clients: clients.len() as u64,
+            members: plan.members,
+            seconds: plan.duration_ns as f64 / 1e9,
+            ..PlanSize::default()
+        },
+        report: report.display().to_string(),
+        repro: crate::report::commands(report).replay,
+        needs: Circumstances { request: Vec::new(), actions: fired_faults(&judged.verdict) },
+    }
+}
+
 impl Runner {
     /// Shrinks the run whose report is in `directory`, for the failure of `check` or its first one.
     pub(super) fn shrink(
@@ -127,6 +148,7 @@ impl Runner {
         let (seed, before, mut report) = (plan.seed, size(&plan), directory.to_owned());
         let (mut plan, mut judged, mut rows) = (plan, judged, Vec::new());
         let original = &plan.clone();
+        let mut is_complete = false;
         // An inconclusive run is not shrunk.
         if let Some(found) = found(&judged, &bucket).filter(|_| !limit.is_zero()) {
             let mut runs = Runs {
@@ -144,7 +166,7 @@ impl Runner {
                 found,
             };
             let mut search = Search::new(begin, &mut runs);
-            let is_complete = shrink::shrink(&mut search, &bucket).is_ok();
+            is_complete = shrink::shrink(&mut search, &bucket).is_ok();
             (plan, report) = (search.smallest.plan, directory.join(SMALLEST));
             judged = self.run(&self.job(plan.clone()))?;
             let data = serde_json::json!({
@@ -175,6 +197,7 @@ impl Runner {
             operations: operations(&plan),
             status: finding.verdict,
             text: describe(&judged, finding, &rows, &report),
+            shrunk: shrunk(&plan, &judged, is_complete, &report),
             report,
         })
     }

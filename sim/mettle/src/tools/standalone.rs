@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use mettle_reports::program::{self, Program};
 use mettle_reports::verdict::Status;
@@ -13,7 +12,7 @@ use super::arguments::{Arguments, standalone_grammar};
 use super::command::{self, explain, finish};
 use super::failure::describe;
 use super::runner::{Plans, Runner};
-use super::{Problem, Summary, Test, child, from_file, say};
+use super::{Problem, Summary, Test, child, from_file, say, sweep_command};
 use crate::job::CHILD;
 use crate::report::{TOOL, commands};
 use crate::rules::Rules;
@@ -31,8 +30,14 @@ pub fn mettle_command() -> u8 {
         Ok(arguments) => arguments,
         Err(error) => return explain(&error),
     };
-    if ["run", "sweep"].contains(&&*arguments.verb) {
-        return finish(test_file(&arguments));
+    match &*arguments.verb {
+        "run" => {
+            let seed = arguments.get("seed");
+            return finish(of_file(&arguments).and_then(|runner| runner.run_once(seed)));
+        }
+        "sweep" => return sweep_command::sweep(of_file(&arguments), &arguments),
+        "merge" => return sweep_command::merge(&arguments),
+        _ => {}
     }
     let report = arguments.report();
     match recorded_file(&report) {
@@ -91,18 +96,12 @@ fn runner(file: &Path, test: Test, reports: Option<PathBuf>) -> Result<Runner, P
     Runner::of(test, name, Program { path, test: absolute, directory }, reports)
 }
 
-/// Carries out `run` or `sweep`.
-fn test_file(arguments: &Arguments) -> Result<(String, Status), Problem> {
+/// Prepares the system file of `run` or `sweep`.
+fn of_file(arguments: &Arguments) -> Result<Runner, Problem> {
     let file = arguments.report();
     let mut test = load(&file, arguments.settings())?;
     (test.saved_plan, test.known) = (arguments.get("plan"), arguments.get("known"));
-    let mut runner = runner(&file, test, arguments.get("report-dir"))?;
-    if arguments.verb == "run" {
-        return runner.run_once(arguments.get("seed"));
-    }
-    runner.test.search.shrink_for =
-        Duration::from_secs(arguments.get("shrink-seconds").unwrap_or_default());
-    runner.carry_out(arguments)
+    runner(&file, test, arguments.get("report-dir"))
 }
 
 impl Runner {

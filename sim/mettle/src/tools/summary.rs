@@ -9,7 +9,7 @@ use mettle_reports::sweep::KnownRuns;
 use mettle_reports::verdict::{NOT_CHECKED, Status, Verdict};
 use mettle_sweep::known;
 
-use super::{Problem, Test};
+use super::Test;
 use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
 use crate::verdict::{
     ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, PUBLISHED, RESTARTS, SYNCS,
@@ -142,35 +142,32 @@ impl Summary {
         }
     }
 
-    /// Fails if the runs passed only because their faults or their checks never happened, or a known failure hid too much.
-    pub(super) fn require_activity(self, test: &Test) -> Result<Summary, Problem> {
+    /// Returns why the runs prove too little: their faults or checks never happened, or a known failure hid too much.
+    /// A merge does not know the test.
+    pub(super) fn objection(&self, test: Option<&Test>) -> Option<String> {
         if self.runs == 0 {
-            return Err(Problem::error("nothing was tested: no run began within the time limit"));
+            return Some("nothing was tested: no run began within the time limit".to_owned());
         }
         if let Some(excess) = self.exposure.excess() {
-            return Err(Problem::Error(excess));
+            return Some(excess);
         }
         if self.planned_faults > 0 && self.faults == 0 {
-            return Err(Problem::Error(format!(
+            return Some(format!(
                 "nothing was tested: none of {} fired, because no trigger occurred or no node matched",
                 count(self.planned_faults as usize, "planned fault")
-            )));
+            ));
         }
+        let test = test?;
         if let Some(unused) =
             test.system.conditions.iter().find(|it| !self.published.contains(it.key))
         {
-            return Err(Problem::Error(format!(
+            return Some(format!(
                 "the condition at {} was never checked: no node published {:?}; the published keys are {:?}",
                 unused.site, unused.key, self.published
-            )));
+            ));
         }
-        if test.search.requires_sometimes && self.never_true() > 0 {
-            return Err(Problem::Error(format!(
-                "never reached: {}",
-                self.unreached()[..self.never_true()].join(", ")
-            )));
-        }
-        Ok(self)
+        (test.search.requires_sometimes && self.never_true() > 0)
+            .then(|| format!("never reached: {}", self.unreached()[..self.never_true()].join(", ")))
     }
 }
 

@@ -1,69 +1,149 @@
-//! Runs a test's seeds and their crash points.
+//! Sweeps a test with the shared driver, and turns the result into a [`Summary`] or a [`Problem`].
 
-use mettle_plans::crashes::{Point, counting_points, first_points, second_points, spread};
-use mettle_reports::verdict::{Status, Verdict};
+use std::collections::BTreeMap;
+
+use mettle_reports::sweep::page::table_sections;
+use mettle_reports::verdict::Status;
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
-use mettle_sweep::{Limits, Order, Sweep, pool};
+use mettle_sweep::driver::{
+    self, Driver, Finished, Input, Objection, Output, Progress, Remarks, Review, Shrinking,
+};
+use mettle_sweep::flags::{OutputFlags, SweepFlags};
+use mettle_sweep::{Interrupt, Outcome, RunRecord, SampleRate, command_line};
 
-use super::groups::{Completed, Failures};
 use super::runner::{Plans, Runner};
-use super::{Problem, Summary, say};
-use crate::report::write_program;
+use super::seed_runs::SeedRuns;
+use super::{Problem, Summary, Test, groups, say};
+use crate::report::{commands, tool, write_program};
 use crate::{planner, scenario};
 
-/// The reason why a sweep ends early.
-enum Stop {
-    Failed,
-    /// A run passed, but its repetition was different.
-    Diverged(Box<Completed>),
-    Error(Problem),
+/// Sums the runs that pass.
+pub(super) struct Reviewer<'a> {
+    test: Option<&'a Test>,
+    passed: Summary,
+    /// The number of runs that passed before each failing seed.
+    pub(super) passed_before: BTreeMap<u64, u64>,
 }
 
-struct Results {
-    passed: Summary,
-    failed: Failures,
+impl<'a> Reviewer<'a> {
+    pub(super) fn new(test: Option<&'a Test>, passed: Summary) -> Reviewer<'a> {
+        Reviewer { test, passed, passed_before: BTreeMap::new() }
+    }
+
+    fn objection(&self) -> Option<String> {
+        self.passed.objection(self.test).filter(|_| self.passed_before.is_empty())
+    }
+}
+
+impl Review for Reviewer<'_> {
+    fn add(&mut self, run: &RunRecord) {
+        match &run.judged {
+            Outcome::Verdict(verdict) if verdict.verdict == Status::Pass => {
+                self.passed.add(verdict);
+            }
+            _ => _ = self.passed_before.entry(run.seed).or_insert(self.passed.runs),
+        }
+    }
+
+    fn remarks(&self, summary: &driver::Summary) -> Remarks {
+        let unreached = self.passed.unreached();
+        let unreached = (!unreached.is_empty() && self.passed.runs > 0)
+            .then(|| format!("never reached: {}", unreached.join(", ")));
+        Remarks {
+            objections: self.objection().map(Objection::Error).into_iter().collect(),
+            lines: unreached.into_iter().collect(),
+            sections: table_sections(&summary.coverage),
+        }
+    }
+}
+
+/// A test prints nothing until it ends.
+struct Silent;
+
+impl Progress for Silent {
+    fn line(&self, _: &str) {}
+}
+
+/// The result of a sweep.
+pub(super) struct Swept {
+    pub(super) finished: Finished,
+    /// `None` if all its failures come from a checkpoint, which does not have their details.
+    pub(super) details: Option<Result<Summary, Problem>>,
+}
+
+pub(super) fn output<'a>(flags: &'a OutputFlags, directory: &'a std::path::Path) -> Output<'a> {
+    let words = mettle_reports::program::arguments();
+    let words = words.unwrap_or_else(|| std::env::args_os().skip(1).collect());
+    Output {
+        flags,
+        directory,
+        name: "mettle sweep",
+        command: command_line(tool(), words.into_iter().skip_while(|word| word == "mettle")),
+        shrink_command: |report| commands(report).shrink,
+    }
 }
 
 impl Runner {
+    /// Makes the runs that the test itself asks for.
     pub(super) fn sweep(&self) -> Result<Summary, Problem> {
-        let search = &self.test.search;
-        if search.seeds.as_ref().is_some_and(std::ops::Range::is_empty) {
+        let seeds = self.test.search.seeds.clone();
+        if seeds.as_ref().is_some_and(std::ops::Range::is_empty) {
             return Err(Problem::error("the range of seeds is empty"));
         }
+        let default = if matches!(self.plans, Plans::Saved(_)) { 0..0 } else { 0..10 };
+        let flags =
+            SweepFlags { seeds: Some(seeds.unwrap_or(default).into()), ..SweepFlags::default() };
+        let repro = crate::report::command("sweep", &self.directory) + " --seeds";
+        let swept = self.sweep_with(flags, &repro, &Silent)?;
+        swept.details.expect("a test has no checkpoint")
+    }
+
+    /// Sweeps with these flags and the test's own options. With a seed appended, `repro` repeats a run.
+    pub(super) fn sweep_with(
+        &self,
+        mut flags: SweepFlags,
+        repro: &str,
+        progress: &dyn Progress,
+    ) -> Result<Swept, Problem> {
         self.warn();
         write_program(&self.directory, &self.program)
             .map_err(|error| Problem::error(format!("{}: {error}", self.directory.display())))?;
-        let (own, default, ignored) = match &self.plans {
+        let search = &self.test.search;
+        // A night that stopped at an old failure would never find a new one.
+        let keeps_going = flags.keep_going || search.keeps_going || flags.output.nightly.is_some();
+        flags.max_failures = flags.max_failures.or((!keeps_going).then_some(1));
+        if search.twice {
+            flags.same = SampleRate::ALL;
+        }
+        let shrink_for = flags.shrink_for.unwrap_or(search.shrink_for);
+        let (first_seed, ignored) = match &self.plans {
             Plans::Drawn(_) => {
-                (None, 0..10, scenario::ignored_keys(&self.test.source).map_err(Problem::Error)?)
+                (None, scenario::ignored_keys(&self.test.source).map_err(Problem::Error)?)
             }
             Plans::Saved(plan) => {
-                (Some(plan.seed), 0..0, self.test.options.keys().map(ToString::to_string).collect())
+                (Some(plan.seed), self.test.options.keys().map(ToString::to_string).collect())
             }
         };
-        let passed = Summary::new(&self.name, ignored);
-        let mut results = Results { passed, failed: Failures::default() };
-        // The time limit is checked between seeds, so that it never cuts the crash points of one short.
-        let time = Limits::start(search.time_limit);
-        let others = search.seeds.clone().unwrap_or(default).filter(|seed| own != Some(*seed));
-        let mut seeds = own.into_iter().chain(others).take_while(|_| time.reached().is_none());
-        let swept = if search.crash_points == 0 {
-            self.each(seeds, |seed| self.plan(*seed), &mut results, |_, _| {})
+        let driver = Driver {
+            flags: &flags,
+            inputs: vec![Input { name: self.name.clone(), weight: None }],
+            first_seed,
+            is_ordered: true,
+            is_one_seed_at_a_time: search.crash_points > 0,
+            shrinking: if shrink_for.is_zero() { Shrinking::Never } else { Shrinking::Afterwards },
+            interrupt: Interrupt::default(),
+            output: output(&flags.output, &self.directory),
+        };
+        let stops_at_failure = flags.max_failures == Some(1);
+        let runs = SeedRuns::new(self, repro, shrink_for, stops_at_failure);
+        let mut reviewer = Reviewer::new(Some(&self.test), Summary::new(&self.name, ignored));
+        let finished = driver.run(&runs, &mut reviewer, progress).map_err(Problem::Error)?;
+        let details = if finished.groups.is_empty() {
+            Some(reviewer.objection().map_or(Ok(reviewer.passed), |why| Err(Problem::Error(why))))
         } else {
-            seeds.try_for_each(|seed| self.crash_points(seed, &mut results))
+            groups::problem(&finished, &runs, &reviewer.passed_before, !stops_at_failure).map(Err)
         };
-        let error = match swept {
-            Ok(()) | Err(Stop::Failed) => None,
-            Err(Stop::Error(problem)) => Some(problem),
-            Err(Stop::Diverged(run)) => {
-                Some(self.divergence(&run.plan, &run.verdict, &self.directory.join(&run.name)))
-            }
-        };
-        if !results.failed.is_empty() {
-            return Err(self.report_failures(&results.failed, results.passed.runs, error));
-        }
-        error.map_or_else(|| results.passed.require_activity(&self.test), Err)
+        Ok(Swept { finished, details })
     }
 
     pub(super) fn warn(&self) {
@@ -90,67 +170,5 @@ impl Runner {
             }
             Plans::Saved(plan) => (format!("plan-seed-{seed}"), Plan { seed, ..Plan::clone(plan) }),
         }
-    }
-
-    /// Runs the named plan of each item, and passes those that pass to `passed`.
-    fn each<T: Send>(
-        &self,
-        items: impl Iterator<Item = T> + Send,
-        plan: impl Fn(&T) -> (String, Plan) + Sync,
-        results: &mut Results,
-        mut passed: impl FnMut(T, &Verdict),
-    ) -> Result<(), Stop> {
-        let work = |item: T| {
-            let (name, plan) = plan(&item);
-            let mut job = self.job(plan);
-            job.output.error_report = Some(self.directory.join(&name));
-            let verdict = self.run(&job).map_err(Stop::Error)?.verdict;
-            let differs = verdict.verdict == Status::Pass
-                && self.test.search.twice
-                && self.run(&job).map_err(Stop::Error)?.verdict.trace_hash != verdict.trace_hash;
-            let run = Completed { name, plan: job.plan, verdict };
-            if differs { Err(Stop::Diverged(Box::new(run))) } else { Ok((item, run)) }
-        };
-        let record = |ran: Result<(T, Completed), Stop>| {
-            let (item, run) = ran?;
-            if run.verdict.verdict != Status::Pass {
-                results.failed.add(run, results.passed.runs).map_err(Stop::Error)?;
-                return Ok(true);
-            }
-            results.passed.add(&run.verdict);
-            passed(item, &run.verdict);
-            Ok(false)
-        };
-        let max_failures = (!self.test.search.keeps_going).then_some(1);
-        let limits = &Limits::start(None).with_max_failures(max_failures);
-        let sweep = Sweep { jobs: pool::cores(), order: Order::Input, limits };
-        sweep.run(items, work, record)?.map_or(Ok(()), |_| Err(Stop::Failed))
-    }
-
-    fn crash_points(&self, seed: u64, results: &mut Results) -> Result<(), Stop> {
-        let (name, base) = &self.plan(seed);
-        if planner::has_crash_point(base) {
-            return Err(Stop::Error(Problem::error(
-                "the scenario has a `crash_point` of its own: remove it",
-            )));
-        }
-        let mut round = |points: Vec<Point>, counter: &str| {
-            let plan = |point: &Point| {
-                let Point { member, operation, again, .. } = point;
-                (
-                    format!("{name}-m{member}-{operation}-{again}-{}", point.policy()),
-                    point.plan(base),
-                )
-            };
-            let (mut counted, counter) = (Vec::new(), format!("fault {counter}"));
-            let count = |point, verdict: &Verdict| {
-                counted.push((point, verdict.seen.get(&counter).copied().unwrap_or(0)));
-            };
-            self.each(points.into_iter(), plan, results, count).map(|()| counted)
-        };
-        let sample = |all: Vec<Point>| spread(&all, all.len().min(self.test.search.crash_points));
-        let operations = round(counting_points(base), OPERATIONS_COUNTER)?;
-        let recoveries = round(sample(first_points(&operations)), RECOVERY_COUNTER)?;
-        round(sample(second_points(&recoveries)), RECOVERY_COUNTER).map(drop)
     }
 }

@@ -41,7 +41,6 @@ pub(super) use failure::{asked, is_shrunk_for, others};
 use mettle_plans::shrink::Search;
 pub(super) use mettle_plans::shrink::{finding, until};
 use mettle_sweep::pool;
-pub(crate) use plan_size::PlanSize;
 use result::Ending;
 pub(crate) use result::Shrunk;
 pub(super) use runs::STEPS;

@@ -1,12 +1,8 @@
-//! Measures the size of a plan and formats it as one line.
-
-use std::fmt;
+//! Measures the size of a plan.
 
 use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL};
-use serde::{Deserialize, Serialize};
-
-use super::super::sweep::count;
 use mettle_plans::shrink::{FaultActivation, Smallest, fault_ids};
+use mettle_sweep::PlanSize;
 
 const DRILL_STEP: &str = "drill step";
 const EPILOGUE_TEST: &str = "epilogue test";
@@ -22,63 +18,26 @@ pub(super) fn late_steps(
     })
 }
 
-/// The size of a plan.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct PlanSize {
-    pub(crate) faults: u64,
-    epilogue_tests: u64,
-    drill_steps: u64,
-    pub(crate) operations: u64,
-    clients: u64,
-    members: u32,
-    /// Simulated duration of traffic and faults.
-    seconds: f64,
-}
-
-impl PlanSize {
-    /// Measures a plan. Operations are counted from its recorded workload, or from the run if it has none.
-    pub(super) fn of(smallest: &Smallest) -> PlanSize {
-        let Smallest { plan, found } = smallest;
-        let (operations, clients) = match &plan.tape {
-            Some(tape) => {
-                let mut clients: Vec<u16> =
-                    tape.steps.iter().map(|step| step.name.client).collect();
-                clients.sort_unstable();
-                clients.dedup();
-                (tape.steps.len() as u64, clients.len() as u64)
-            }
-            None => (found.operations, plan.traffic.clients),
-        };
-        let steps =
-            |noun| late_steps(&found.strikes, found.at_ns).filter(|it| it.0 == noun).count();
-        PlanSize {
-            faults: fault_ids(plan).len() as u64,
-            epilogue_tests: steps(EPILOGUE_TEST) as u64,
-            drill_steps: steps(DRILL_STEP) as u64,
-            operations,
-            clients,
-            members: plan.members,
-            seconds: plan.duration_ns as f64 / 1e9,
+/// Measures a plan. Operations are counted from its recorded workload, or from the run if it has none.
+pub(super) fn size_of_plan(smallest: &Smallest) -> PlanSize {
+    let Smallest { plan, found } = smallest;
+    let (operations, clients) = match &plan.tape {
+        Some(tape) => {
+            let mut clients: Vec<u16> = tape.steps.iter().map(|step| step.name.client).collect();
+            clients.sort_unstable();
+            clients.dedup();
+            (tape.steps.len() as u64, clients.len() as u64)
         }
-    }
-}
-
-impl fmt::Display for PlanSize {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, ", count(self.faults, "fault"))?;
-        for (steps, noun) in [(self.epilogue_tests, EPILOGUE_TEST), (self.drill_steps, DRILL_STEP)]
-        {
-            if steps > 0 {
-                write!(f, "{}, ", count(steps, noun))?;
-            }
-        }
-        write!(
-            f,
-            "{} by {}, {}, {:.1} s",
-            count(self.operations, "operation"),
-            count(self.clients, "client"),
-            count(self.members.into(), "member"),
-            self.seconds,
-        )
+        None => (found.operations, plan.traffic.clients),
+    };
+    let steps = |noun| late_steps(&found.strikes, found.at_ns).filter(|it| it.0 == noun).count();
+    PlanSize {
+        faults: fault_ids(plan).len() as u64,
+        epilogue_tests: steps(EPILOGUE_TEST) as u64,
+        drill_steps: steps(DRILL_STEP) as u64,
+        operations,
+        clients,
+        members: plan.members,
+        seconds: plan.duration_ns as f64 / 1e9,
     }
 }

@@ -10,12 +10,12 @@ use mettle_reports::html::PageAddition;
 use mettle_reports::verdict::{Bucket, Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, written};
-use mettle_sweep::Circumstances;
-use serde::{Deserialize, Serialize};
+use mettle_sweep::{Circumstances, PlanSize};
+use serde::Serialize;
 
 use super::super::report_dir::{absolute, add_to_page, folder_of, page_at, relative_path};
 use super::super::repro;
-use super::plan_size::{PlanSize, late_steps};
+use super::plan_size::{late_steps, size_of_plan};
 use super::runs::Runs;
 use super::{report_plans, scenario_file, test_text};
 use crate::console::{self, Console};
@@ -59,7 +59,7 @@ struct Object<'a> {
 }
 
 /// The result of a shrink, for commands that shrink as one of their steps.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize)]
 pub(crate) struct Shrunk {
     /// Whether the search finished.
     pub(in crate::command) complete: bool,
@@ -159,12 +159,12 @@ impl Ending<'_> {
         console.text(page.trim_end());
         let shrunk = Shrunk {
             complete: self.stopped.is_none(),
-            left: PlanSize::of(&self.smallest),
+            left: size_of_plan(&self.smallest),
             report: folder.display().to_string(),
             repro: repro.clone(),
             needs: Circumstances::of(folder, &verdict, found),
             checker: found.checker.clone(),
-            before: PlanSize::of(self.begin),
+            before: size_of_plan(self.begin),
             faults: mettle_plans::shrink::fault_ids(&self.smallest.plan),
             story,
             page,
@@ -177,8 +177,8 @@ impl Ending<'_> {
             checker: &found.checker,
             reason: &found.reason,
             complete: self.stopped.is_none(),
-            before: PlanSize::of(self.begin),
-            left: PlanSize::of(&self.smallest),
+            before: size_of_plan(self.begin),
+            left: size_of_plan(&self.smallest),
             candidates: runs.tried,
             runs: runs.started,
             wall_seconds: runs.clock.elapsed().as_secs_f64(),
@@ -247,8 +247,8 @@ impl Ending<'_> {
     fn story(&self, strikes: &[FaultActivation], failure_ns: Option<u64>, width: usize) -> String {
         let plan = &self.smallest.plan;
         let mut text = String::new();
-        row(&mut text, "before", &PlanSize::of(self.begin).to_string());
-        row(&mut text, "after", &PlanSize::of(&self.smallest).to_string());
+        row(&mut text, "before", &size_of_plan(self.begin).to_string());
+        row(&mut text, "after", &size_of_plan(&self.smallest).to_string());
         let mut lines = faults(plan, strikes);
         let steps = late_steps(strikes, failure_ns);
         lines.extend(steps.map(|(noun, it)| (it.start_ns, format!("{noun} {}", it.target))));

@@ -14,7 +14,7 @@ use mettle_scenarios::Plan;
 use super::super::sweep::hash;
 use super::clock::Clock;
 use super::journal::Journal;
-use super::plan_size::PlanSize;
+use super::plan_size::size_of_plan;
 use super::scenario_file::is_readable;
 use crate::child::Judged;
 use crate::console;
@@ -110,7 +110,7 @@ impl Runs {
 
     /// Shows the size of the smallest plan in the progress bar.
     pub(super) fn show(&self, smallest: &Smallest) {
-        self.bar.set_message(PlanSize::of(smallest).to_string());
+        self.bar.set_message(size_of_plan(smallest).to_string());
     }
 
     /// Clears the progress bar.

@@ -1,200 +1,141 @@
-//! `sweep`: runs many seeds of many scenarios in parallel, and writes one report per group of similar failures.
-//!
-//! With `--checkpoint FILE`, each result is appended to the file, and the same command resumes from it. With
-//! `--shard I/N`, only one shard of the runs is executed, and `merge` combines the shards' checkpoint files.
+//! `sweep` and `merge`: the runs of etcd's API for the shared driver, [`mettle_sweep::driver`].
 
-mod buckets;
-mod checkpoint;
 mod coverage;
-mod fresh;
+mod hashes;
 mod input;
-mod merge;
-mod output;
+mod review;
 mod run_result;
-mod shrink_queue;
-mod stopped;
-mod tally;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::path::Path;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use mettle_reports::verdict::Status;
-use mettle_sweep::{Limits, Order, RunRecord, Shard, Sweep, pool};
+use mettle_sweep::RunRecord;
+pub(super) use mettle_sweep::count;
+use mettle_sweep::driver::{
+    self, Driver, Finished, Identity, Input, Output, Progress, Shrinking, Shrunk, Subject,
+};
+use mettle_sweep::flags::{MergeFlags, OutputFlags};
+use serde::Serialize;
 
 use super::load::warn_of_retired;
-use super::report_dir::{absolute, disambiguate, report_folder};
-use super::{determinism, repro};
-use crate::args::{Seeds, SweepArgs};
+use super::report_dir::{REPORTS, absolute, disambiguate, report_folder};
+use super::{determinism, repro, shrink};
+use crate::args::SweepArgs;
 use crate::console::{self, Console};
-use crate::error::HarnessError;
+use crate::error::{EXIT_HARNESS, HarnessError};
 use crate::parent::{self, Program, RunEnd, RunJob};
-use checkpoint::{CheckpointWriter, Header};
-pub(super) use checkpoint::{hash, hash_of, hash_of_build};
+pub(super) use hashes::{hash, hash_of, hash_of_build};
 use input::SweepInput;
-pub(crate) use merge::merge;
-use shrink_queue::{Done, Example, ShrinkQueue, Work};
-use stopped::Stopped;
-use tally::Tally;
-pub(super) use tally::count;
+use review::{Gaps, Reviewer};
+
+/// The output of `--json`.
+#[derive(Serialize)]
+struct Object {
+    #[serde(flatten)]
+    finished: Finished,
+    #[serde(flatten)]
+    gaps: Gaps,
+}
 
 /// Runs all seeds of all scenarios, or one shard of these runs.
 pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessError> {
-    let console = Console::new(args.json);
+    let flags = &args.flags;
+    let console = Console::new(flags.output.json);
     warn_of_retired(args.plant.iter().map(|plant| plant.bug));
     let inputs = input::inputs(&args.scenarios, program)?;
-    let seeds = fresh::seeds(args)?;
-    let all = seeds.count().saturating_mul(inputs.len() as u64);
-    let mut tally =
-        Tally::new(args.shard.share(all), seeds.span().start).with_junit(args.junit.as_ref());
-    tally.listed = seeds.has_gaps().then(|| seeds.to_string());
-    let first_runs = pairs(inputs.len(), seeds.clone(), args.shard).take(inputs.len());
-    tally.unrun = first_runs.map(|(input, _)| inputs[input].name.clone()).collect();
-    // Overwrite the JUnit file now, so that a killed sweep does not leave an earlier passing result behind.
-    tally.write_junit(args.junit.as_ref())?;
-    let page = output::page_path(args.report_dir.as_deref(), args.shard);
-    // Likewise for the page, if there is one.
-    let _ = std::fs::remove_file(&page);
-    let mut done = BTreeSet::new();
-    let mut checkpoint = None;
-    if let Some(file) = &args.keep {
-        let head = Header::new(files(&inputs)?, &seeds, args, program)?;
-        let (opened, kept) = CheckpointWriter::open(file, &head)?;
-        kept.add_to(&mut tally);
-        done.extend(kept.ended.into_iter().map(|it| (it.scenario, it.seed)));
-        if !done.is_empty() {
-            let (file, done) = (file.display(), count(done.len() as u64, "run"));
-            console.text(&format!("resuming from {file}: {done} already done"));
-        }
-        checkpoint = Some(opened);
-    }
-    let jobs = args.jobs.map_or_else(pool::cores, usize::from);
-    let time = args.hours.map_or_else(String::new, |hours| format!(" or {hours} h"));
-    console.text(&format!(
-        "sim=on {}, seeds {seeds}, {}{time}, {jobs} at a time",
-        count(inputs.len() as u64, "scenario"),
-        count(tally.left(), "run"),
-    ));
-    let runs = pairs(inputs.len(), seeds, args.shard)
-        .filter(|(input, seed)| !done.contains(&(inputs[*input].name.clone(), *seed)));
-    let written = run_all(args, &inputs, runs, &mut tally, checkpoint.as_mut(), program);
-    let mut summary = tally.summary();
-    if args.shrink && written.is_ok() && !tally.was_interrupted() {
-        shrink_queue::shrink_rest(
-            &mut summary.buckets,
-            checkpoint.as_mut(),
-            jobs,
-            program,
-            console,
-        )?;
-    }
-    let hint =
-        tally.hint(args.keep.is_some()).filter(|_| written.is_ok()).map(|it| format!("  {it}"));
-    let server =
-        program.executables.map(|it| format!("  server: executable ({})", repro::flags(it)));
-    let notices: Vec<String> = server.into_iter().chain(hint).collect();
-    let object = output::show(&tally, summary, &notices, &page, console);
-    tally.write_junit(args.junit.as_ref())?;
-    written?;
-    console.object(&object)?;
-    Ok(tally.exit_code())
+    let shrinks = flags.shrink_for.map_or(flags.shrink, |limit| !limit.is_zero());
+    let listed = |input: &SweepInput| Input { name: input.name.clone(), weight: None };
+    let driver = Driver {
+        flags,
+        inputs: inputs.iter().map(listed).collect(),
+        first_seed: None,
+        is_ordered: false,
+        is_one_seed_at_a_time: false,
+        shrinking: if shrinks { Shrinking::Meanwhile } else { Shrinking::Never },
+        interrupt: parent::interrupt()?,
+        output: output(&flags.output),
+    };
+    let progress = Bar { console, bar: bar() };
+    let runs = Runs { args, inputs, program };
+    show(driver.run(&runs, &mut Reviewer { program }, &progress), console)
 }
 
-/// Executes runs until all are done, a limit is reached, or writing the checkpoint file fails.
-fn run_all(
-    args: &SweepArgs,
-    inputs: &[SweepInput],
-    runs: impl Iterator<Item = (usize, u64)> + Send,
-    tally: &mut Tally,
-    mut checkpoint: Option<&mut CheckpointWriter>,
+/// Combines the checkpoint files of a sweep's shards.
+pub(crate) fn merge(flags: &MergeFlags) -> Result<u8, HarnessError> {
+    let mut reviewer = Reviewer { program: Program::SIMULATOR };
+    let merged = driver::merge(&flags.files, &output(&flags.output), &mut reviewer);
+    show(merged, Console::new(flags.output.json))
+}
+
+fn output(flags: &OutputFlags) -> Output<'_> {
+    Output {
+        flags,
+        directory: flags.report_dir.as_deref().unwrap_or(Path::new(REPORTS)),
+        name: "cargo sim sweep",
+        command: repro::typed(),
+        shrink_command: repro::shrink,
+    }
+}
+
+/// Prints a result, and returns its exit code.
+fn show(result: Result<Finished, String>, console: Console) -> Result<u8, HarnessError> {
+    let complain = |error: &String| console::warn(&format!("error: {error}"));
+    let Ok(finished) = result.inspect_err(complain) else { return Ok(EXIT_HARNESS) };
+    finished.lines().for_each(|line| console.text(line));
+    finished.errors.iter().for_each(complain);
+    let exit_code = finished.exit_code;
+    if finished.errors.is_empty() {
+        console.object(&Object { gaps: Gaps::of(&finished.summary), finished })?;
+    }
+    Ok(exit_code)
+}
+
+struct Runs<'a> {
+    args: &'a SweepArgs,
+    inputs: Vec<SweepInput>,
     program: Program,
-) -> Result<(), HarnessError> {
-    let console = Console::new(args.json);
-    let jobs = args.jobs.map_or_else(pool::cores, usize::from);
-    let limits = Limits::start(args.hours.map(|hours| Duration::from_secs_f64(hours * 3600.0)))
-        .with_interrupt(parent::interrupt()?)
-        .with_max_failures(args.max_failures);
-    limits.add_failures(tally.failed());
-    let (bar, queue) = (bar(tally.left()), ShrinkQueue::new(jobs, program));
-    let on_limit =
-        &|| bar.suspend(|| console::warn("stopping: waiting for the runs in progress to finish"));
-    let work = |work| match work {
-        Work::Run(input, seed) => Done::Run(Box::new(one(&inputs[input], seed, args, program))),
-        Work::Shrink(example) => queue.shrink(example),
-    };
-    let record = |done| match done {
-        Done::Shrunk(Example { kind, report, .. }, small) => {
-            bar.suspend(|| console.text(&small.line(&kind)));
-            let written = checkpoint.as_mut().map_or(Ok(()), |it| it.keep_shrink(&report, &small));
-            tally.shrunk(kind, small);
-            queue.over();
-            written.map(|()| false)
-        }
-        Done::Run(mut run) => {
-            let is_first = record_run(tally, &mut run);
-            if let Some(line) = run.failure_line().filter(|_| is_first) {
-                bar.suspend(|| console.text(&line));
-                if args.shrink {
-                    queue.add(&run);
-                }
+}
+
+impl Subject for Runs<'_> {
+    /// A failing run is repeated to write its report, and a sampled passing one in a different environment.
+    fn run(&self, input: usize, seed: u64, is_repeated: bool) -> RunRecord {
+        let program = self.program;
+        let (plan, again) = self.inputs[input].plan(seed, &self.args.plant, program);
+        let parent = self.args.flags.output.report_dir.as_deref();
+        let report = disambiguate(report_folder(parent, &plan, program), program);
+        let mut job = RunJob::by(program, plan);
+        let first = parent::run(&job);
+        let passed = first.verdict.as_ref().is_ok_and(|verdict| verdict.verdict == Status::Pass);
+        let ends = match (passed, is_repeated) {
+            (true, false) => vec![first],
+            (true, true) => repeated(&job, first),
+            (false, _) => {
+                job.report = absolute(&report).ok();
+                job.commands = Some(repro::commands(&report, &again));
+                let second = parent::run(&job);
+                vec![first, second]
             }
-            bar.set_message(tally.brief());
-            bar.inc(1);
-            let written = checkpoint.as_mut().map_or(Ok(()), |it| it.keep(&run));
-            written.map(|()| run.finding().is_some())
-        }
-    };
-    let sweep = Sweep { jobs, order: Order::Completion { on_limit }, limits: &limits };
-    let limit = sweep.run(queue.between(runs), work, record);
-    bar.finish_and_clear();
-    let Some(stopped) = limit?.map(|limit| Stopped::by(limit, args.hours)) else { return Ok(()) };
-    tally.stop(stopped);
-    checkpoint.map_or(Ok(()), |it| it.stop(stopped))
-}
-
-/// Adds a run to the tally and deletes any report that this makes redundant. Returns whether the run became its
-/// bucket's example.
-fn record_run(tally: &mut Tally, ended: &mut RunRecord) -> bool {
-    let place = tally.add(ended);
-    if let Some(folder) = place.spare {
-        // The output, the shrink queue and the checkpoint file must not refer to the deleted report.
-        ended.report.take_if(|own| *own == folder);
-        // Best effort: this only frees disk space.
-        let _ = std::fs::remove_dir_all(folder);
+        };
+        run_result::record(again, &job.plan, &report, ends)
     }
-    place.is_first
-}
 
-/// Returns the hash of each scenario's file, by scenario name.
-fn files(inputs: &[SweepInput]) -> Result<BTreeMap<String, String>, HarnessError> {
-    let hashed = |input: &SweepInput| Ok((input.name.clone(), checkpoint::hash_of(&input.path)?));
-    inputs.iter().map(hashed).collect()
-}
+    fn shrink(&self, report: &Path, checker: &str, jobs: usize) -> Result<Shrunk, String> {
+        let time = self.args.flags.shrink_for.unwrap_or(shrink::TIME);
+        let shrink::Shrunk { complete, left, report, repro, needs, .. } =
+            shrink::quietly(report, checker, jobs, time, self.program)
+                .map_err(|error| error.to_string())?;
+        Ok(Shrunk { complete, left, report, repro, needs })
+    }
 
-/// Returns the shard's (scenario index, seed) pairs, ordered by seed so that an early stop still covers all scenarios.
-fn pairs(inputs: usize, seeds: Seeds, shard: Shard) -> impl Iterator<Item = (usize, u64)> + Send {
-    shard.select(seeds.all().flat_map(move |seed| (0..inputs).map(move |input| (input, seed))))
-}
-
-/// Executes one run. A failing run is repeated to write its report. A passing run that `--same` samples is repeated in
-/// a different environment.
-fn one(input: &SweepInput, seed: u64, args: &SweepArgs, program: Program) -> RunRecord {
-    let (plan, again) = input.plan(seed, &args.plant, program);
-    let report = disambiguate(report_folder(args.report_dir.as_deref(), &plan, program), program);
-    let mut job = RunJob::by(program, plan);
-    let first = parent::run(&job);
-    let passed = first.verdict.as_ref().is_ok_and(|verdict| verdict.verdict == Status::Pass);
-    let ends = match (passed, args.same.has(&job.plan)) {
-        (true, false) => vec![first],
-        (true, true) => repeated(&job, first),
-        (false, _) => {
-            job.report = absolute(&report).ok();
-            job.commands = Some(repro::commands(&report, &again));
-            let second = parent::run(&job);
-            vec![first, second]
-        }
-    };
-    run_result::record(again, &job.plan, &report, ends)
+    fn identity(&self) -> Result<Identity, String> {
+        let hashed = |input: &SweepInput| Ok((input.name.clone(), hash_of(&input.path)?));
+        let identity = hash_of_build(self.program).and_then(|build| {
+            let inputs = self.inputs.iter().map(hashed).collect::<Result<_, HarnessError>>()?;
+            Ok(Identity { build, inputs, plants: self.args.plant.clone() })
+        });
+        identity.map_err(|error| error.to_string())
+    }
 }
 
 /// Repeats a run in a different environment and returns both outcomes. If they differ, runs the plan twice more with
@@ -211,23 +152,34 @@ fn repeated(job: &RunJob, first: RunEnd) -> Vec<RunEnd> {
     vec![first, second]
 }
 
-fn bar(runs: u64) -> ProgressBar {
+struct Bar {
+    console: Console,
+    bar: ProgressBar,
+}
+
+impl Progress for Bar {
+    fn line(&self, text: &str) {
+        self.bar.suspend(|| self.console.text(text));
+    }
+
+    fn status(&self, done: u64, all: u64, text: &str) {
+        if all == 0 {
+            return self.bar.finish_and_clear();
+        }
+        self.bar.set_length(all);
+        self.bar.set_message(text.to_owned());
+        self.bar.set_position(done);
+    }
+}
+
+fn bar() -> ProgressBar {
     if !console::stderr_is_terminal() {
         return ProgressBar::hidden();
     }
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg} ({eta} left)")
         .expect("the template is valid");
-    ProgressBar::new(runs).with_style(style)
+    ProgressBar::no_length().with_style(style)
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn seeds_are_spread_over_scenarios() {
-        let pairs = |shard| pairs(2, (3..5).into(), shard).collect::<Vec<_>>();
-        assert_eq!(pairs(Shard::WHOLE), [(0, 3), (1, 3), (0, 4), (1, 4)]);
-        assert_eq!(pairs(Shard { number: 2, of: 3 }), [(1, 3)]);
-    }
-}
+mod tests;

@@ -35,15 +35,12 @@ pub(super) fn record(repro: String, plan: &Plan, report: &Path, ends: Vec<RunEnd
     };
     RunRecord {
         request,
-        scenario: plan.scenario.clone(),
-        seed: plan.seed,
         faults,
         repeated: twice && first_passed && matches!(judged, Outcome::Verdict(_)),
-        judged,
         cpu_seconds,
         peak_mb,
         report: reported.then(|| report.display().to_string()),
-        repro,
+        ..RunRecord::new(&plan.scenario, plan.seed, judged, repro)
     }
 }
 

@@ -1,29 +1,16 @@
 //! Tests that a sweep resumes from its own checkpoint file and rejects others.
 
-use mettle_sweep::Outcome;
-
 use super::*;
+use crate::Outcome;
 
 fn head(to: u64) -> Header {
-    let scenarios = BTreeMap::from([("test/x".to_owned(), "0".to_owned())]);
-    let (version, build) = (VERSION, "b".to_owned());
-    let (from, shard, plants) = (0, Shard::WHOLE, Vec::new());
-    Header { version, build, scenarios, from, to, listed: None, shard, same_permille: 0, plants }
+    let inputs = BTreeMap::from([("test/x".to_owned(), "0".to_owned())]);
+    let schedule = Schedule::new(&[], (0..to).into(), None, Shard::WHOLE);
+    Header::new(Identity { inputs, ..Identity::default() }, &schedule, SampleRate::default())
 }
 
 fn ended(seed: u64) -> RunRecord {
-    RunRecord {
-        scenario: "test/x".to_owned(),
-        seed,
-        faults: Vec::new(),
-        request: Vec::new(),
-        judged: Outcome::Error("stuck".to_owned()),
-        cpu_seconds: 0.1,
-        peak_mb: 1.5,
-        repeated: false,
-        report: None,
-        repro: "cargo sim run x".to_owned(),
-    }
+    RunRecord::new("test/x", seed, Outcome::Error("stuck".to_owned()), "again".to_owned())
 }
 
 fn file(name: &str) -> PathBuf {
@@ -59,12 +46,12 @@ fn a_sweep_resumes_from_its_checkpoint() {
 fn the_file_of_another_sweep_is_refused() {
     let path = file("other");
     drop(CheckpointWriter::open(&path, &head(5)).unwrap());
-    let refused = CheckpointWriter::open(&path, &head(6)).unwrap_err().to_string();
+    let refused = CheckpointWriter::open(&path, &head(6)).unwrap_err();
     assert!(refused.contains("is the checkpoint of a different sweep"), "{refused}");
     let planted = Header { plants: vec!["R2".parse().unwrap()], ..head(5) };
     assert!(CheckpointWriter::open(&path, &planted).is_err(), "planted bugs make it another sweep");
     std::fs::write(&path, "{}\n").unwrap();
-    let refused = CheckpointWriter::open(&path, &head(5)).unwrap_err().to_string();
+    let refused = CheckpointWriter::open(&path, &head(5)).unwrap_err();
     std::fs::remove_file(&path).unwrap();
     assert!(refused.contains(":1: invalid line in the checkpoint file"), "{refused}");
 }

@@ -1,26 +1,30 @@
 //! `merge`: combines the checkpoint files of a sweep's shards into one result.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
-
-use mettle_sweep::Shard;
+use std::path::{Path, PathBuf};
 
 use super::checkpoint::{self, Checkpoint, Header};
-use super::output;
-use super::tally::{Tally, count};
-use crate::args::MergeArgs;
-use crate::console::Console;
-use crate::error::HarnessError;
+use super::tally::Tally;
+use super::{Finished, Output, Review};
+use crate::{Shard, count};
 
-/// Reads the checkpoint files, and prints the combined summary and any missing or incomplete shards.
-pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
-    let console = Console::new(args.json);
+/// Reads the checkpoint files, and returns the combined result, which names any missing or incomplete shards.
+pub fn merge(
+    files: &[PathBuf],
+    output: &Output<'_>,
+    review: &mut dyn Review,
+) -> Result<Finished, String> {
     let mut shares: BTreeMap<Shard, Checkpoint> = BTreeMap::new();
-    let first = &args.files[0];
-    for file in &args.files {
+    let first = &files[0];
+    for file in files {
         let kept = checkpoint::read(file)?;
-        let refused =
-            |why| HarnessError::NotOneSweep { path: file.clone(), first: first.clone(), why };
+        let refused = |why| {
+            format!(
+                "{} is not a shard of the same sweep as {}: {why}",
+                file.display(),
+                first.display()
+            )
+        };
         if let Some(other) = shares.values().next()
             && !kept.head.is_shard_of(&other.head)
         {
@@ -38,22 +42,19 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<u8, HarnessError> {
         shares.values().flat_map(|kept| kept.ended.iter().map(move |ended| (kept, ended)))
     {
         if !made.insert((&ended.scenario, ended.seed)) {
-            return Err(HarnessError::MadeTwice {
-                scenario: ended.scenario.clone(),
-                seed: ended.seed,
-                shard: kept.head.shard.to_string(),
-            });
+            return Err(format!(
+                "{} seed {} is duplicated: it is in shard {}, and again in that or another shard\n  \
+                 remedy: run that shard again with its own checkpoint file",
+                ended.scenario, ended.seed, kept.head.shard
+            ));
         }
     }
     let from = shares.values().next().map_or(0, |kept| kept.head.from);
-    let mut tally = Tally::new(wanted(&shares), from).with_junit(args.junit.as_ref());
+    let mut tally = Tally::new(wanted(&shares), from, output.flags.junit.is_some());
     for kept in shares.values() {
-        kept.add_to(&mut tally);
+        kept.add_to(&mut tally, review);
     }
-    let page = output::page_path(args.report_dir.as_deref(), Shard::WHOLE);
-    console.object(&output::show(&tally, tally.summary(), &notices, &page, console))?;
-    tally.write_junit(args.junit.as_ref())?;
-    Ok(tally.exit_code())
+    Ok(output.finish(&tally, review, notices, Shard::WHOLE))
 }
 
 /// Returns the number of runs expected of all shards, including those whose files are missing.

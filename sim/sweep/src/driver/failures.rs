@@ -13,16 +13,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use mettle_reports::sweep;
-use mettle_reports::verdict::{Bucket, Finding};
+use mettle_reports::verdict::Bucket;
 use mettle_scenarios::checks::id;
-use mettle_sweep::{Outcome, RunRecord};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use super::super::report_dir::page_at;
-use super::super::repro;
-use super::super::shrink::Shrunk;
-use super::shrink_queue::can_shrink;
-use super::tally::count;
+use super::Shrinking;
+use crate::{Circumstances, Outcome, PlanSize, RunRecord, count};
 
 /// Maximum number of buckets with the same check and message that keep a report.
 const REPORTS_PER_MESSAGE: usize = 3;
@@ -47,14 +43,18 @@ pub(super) struct Kind {
 }
 
 impl Kind {
-    /// Returns the bucket key for a run and its finding.
-    pub(super) fn of(ended: &RunRecord, finding: &Finding) -> Kind {
+    /// Returns the bucket key of a run, if it failed.
+    pub(super) fn of(ended: &RunRecord) -> Option<Kind> {
+        let (_, finding) = ended.finding()?;
         let tests = match &ended.judged {
             Outcome::Verdict(verdict) => verdict.directed_tests.clone(),
             Outcome::Error(_) => Vec::new(),
         };
-        let (faults, request) = (ended.faults.clone(), ended.request.clone());
-        Kind { bucket: finding.bucket(), faults, request, tests }
+        let (bucket, faults) = match &ended.cause {
+            Some(cause) => (cause.bucket.clone(), Vec::new()),
+            None => (finding.bucket(), ended.faults.clone()),
+        };
+        Some(Kind { bucket, faults, request: ended.request.clone(), tests })
     }
 
     /// Returns whether two buckets share their limit of reports. Another RPC may have a bug of its own.
@@ -75,6 +75,10 @@ pub(super) struct Failure {
     /// The report directory. Only a bucket's example has one, and only within the report limits.
     report: Option<String>,
     repro: String,
+    #[serde(skip)]
+    faults: Vec<String>,
+    #[serde(skip)]
+    is_quoted: bool,
 }
 
 /// A bucket's key, failure count and example.
@@ -88,6 +92,22 @@ pub(super) struct Group {
     /// The result of shrinking the example, with `--shrink`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) shrunk: Option<ShrinkOutcome>,
+}
+
+/// A run that has been shrunk.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Shrunk {
+    /// Whether the search finished.
+    pub complete: bool,
+    /// What is left of the plan.
+    pub left: PlanSize,
+    /// The directory of the smallest plan and its report.
+    pub report: String,
+    /// The command that runs it.
+    pub repro: String,
+    /// What the failure still needs.
+    #[serde(flatten)]
+    pub needs: Circumstances,
 }
 
 /// The result of shrinking a bucket's example.
@@ -113,8 +133,8 @@ pub(super) struct Placement {
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
     failures: Vec<Failure>,
-    /// For each bucket, the index of its example in `failures`.
-    kinds: mettle_sweep::Buckets<Kind, usize>,
+    /// For each bucket, its number of failures, and the index of its example in `failures`.
+    kinds: BTreeMap<Kind, (u64, usize)>,
     /// The buckets whose example may keep its report.
     reported: Vec<Kind>,
     /// The results of `--shrink` so far.
@@ -124,40 +144,63 @@ pub(super) struct Buckets {
 impl Buckets {
     /// Adds a run, if it failed.
     pub(super) fn add(&mut self, ended: &RunRecord) -> Placement {
-        let Some((verdict, finding)) = ended.finding() else { return Placement::default() };
+        let (Some((verdict, finding)), Some(kind)) = (ended.finding(), Kind::of(ended)) else {
+            return Placement::default();
+        };
         let mut failure = Failure {
             scenario: ended.scenario.clone(),
             seed: ended.seed,
             verdict,
             report: ended.report.clone(),
             repro: ended.repro.clone(),
-            checker: finding.checker.clone(),
-            reason: finding.reason.clone(),
+            checker: finding.checker,
+            reason: finding.reason,
+            faults: ended.faults.clone(),
+            is_quoted: ended.cause.as_ref().is_some_and(|cause| cause.is_quoted),
         };
-        let kind = Kind::of(ended, &finding);
-        let unwanted = failure.report.take_if(|_| !self.admit(&kind));
-        let own = self.failures.len();
-        let beats = |example: &usize| {
-            let example = &self.failures[*example];
-            (failure.seed, &failure.scenario) < (example.seed, &example.scenario)
-        };
-        let loser = self.kinds.add(kind, own, beats);
-        self.failures.push(failure);
-        let spare = loser.and_then(|index| self.failures[index].report.take());
-        Placement { is_first: loser != Some(own), spare: unwanted.or(spare) }
-    }
-
-    /// Returns whether the bucket may keep a report, and reserves a slot for it if the limits allow.
-    fn admit(&mut self, kind: &Kind) -> bool {
-        if self.reported.contains(kind) {
-            return true;
-        }
-        let alike = self.reported.iter().filter(|other| kind.is_like(other)).count();
-        let has_slot = alike < REPORTS_PER_MESSAGE && self.reported.len() < REPORTS_MAX;
-        if has_slot {
+        let is_first = self.would_be_example(ended, &kind);
+        let mut spare = failure.report.take_if(|_| !is_first || !self.has_slot(&kind));
+        if failure.report.is_some() && !self.reported.contains(&kind) {
             self.reported.push(kind.clone());
         }
-        has_slot
+        let own = self.failures.len();
+        self.failures.push(failure);
+        let (runs, example) = self.kinds.entry(kind).or_insert((0, own));
+        *runs += 1;
+        if is_first && *example != own {
+            spare = spare.or(self.failures[std::mem::replace(example, own)].report.take());
+        }
+        Placement { is_first, spare }
+    }
+
+    /// Returns whether a run failed, and [`Buckets::add`] would keep its report.
+    pub(super) fn wants_report(&self, run: &RunRecord) -> bool {
+        Kind::of(run).is_some_and(|kind| self.would_be_example(run, &kind) && self.has_slot(&kind))
+    }
+
+    fn would_be_example(&self, run: &RunRecord, kind: &Kind) -> bool {
+        let example = self.kinds.get(kind).map(|(_, index)| &self.failures[*index]);
+        example.is_none_or(|first| (run.seed, &run.scenario) < (first.seed, &first.scenario))
+    }
+
+    /// Returns whether the limits allow the bucket a report.
+    fn has_slot(&self, kind: &Kind) -> bool {
+        let alike = self.reported.iter().filter(|other| kind.is_like(other)).count();
+        self.reported.contains(kind)
+            || (alike < REPORTS_PER_MESSAGE && self.reported.len() < REPORTS_MAX)
+    }
+
+    /// Returns a bucket that is yet to be shrunk, and the report of its example.
+    pub(super) fn next_to_shrink(&self, shrinking: Shrinking) -> Option<(Kind, String)> {
+        let buckets = self.groups();
+        let candidates: Vec<&Group> = match shrinking {
+            Shrinking::Never => return None,
+            Shrinking::Meanwhile => buckets.iter().collect(),
+            Shrinking::Afterwards => with_examples(&buckets).map(|(_, example)| example).collect(),
+        };
+        candidates
+            .iter()
+            .find_map(|group| Some((group.kind.clone(), group.to_shrink()?.to_owned())))
     }
 
     /// Records the result of shrinking a bucket's example.
@@ -172,13 +215,13 @@ impl Buckets {
 
     /// Returns all buckets, largest first.
     pub(super) fn groups(&self) -> Vec<Group> {
-        let group = |(kind, count, first): (&Kind, u64, &usize)| Group {
+        let group = |(kind, (count, first)): (&Kind, &(u64, usize))| Group {
             kind: kind.clone(),
-            count,
+            count: *count,
             first: self.failures[*first].clone(),
             shrunk: self.small.get(kind).cloned(),
         };
-        let mut groups: Vec<Group> = self.kinds.all().map(group).collect();
+        let mut groups: Vec<Group> = self.kinds.iter().map(group).collect();
         groups.sort_by_key(|group| std::cmp::Reverse(group.count));
         groups
     }
@@ -189,10 +232,26 @@ pub(super) fn by_cause(buckets: &[Group]) -> Vec<sweep::Group> {
     sweep::groups(&buckets.iter().map(Group::failure).collect::<Vec<_>>())
 }
 
-/// Formats one entry of the sweep's summary for each cause.
-pub(super) fn entries(buckets: &[Group]) -> Vec<String> {
-    let groups = mettle_sweep::by_cause(buckets.iter().map(|it| (it.failure(), it)));
-    groups.iter().map(|(group, example)| example.entry(group)).collect()
+/// Returns those groups, each with the bucket of its best example.
+fn with_examples(buckets: &[Group]) -> impl Iterator<Item = (sweep::Group, &Group)> {
+    by_cause(buckets).into_iter().map(|group| {
+        let best = &group.messages[0];
+        let is_best = |bucket: &&Group| {
+            bucket.first.repro == best.repro && bucket.kind.bucket.clause == best.sentence
+        };
+        let example = buckets.iter().find(is_best).expect("a group consists of the buckets");
+        (group, example)
+    })
+}
+
+/// Formats one entry of the sweep's summary for each cause. `shrink` returns the command that shrinks a report.
+pub(super) fn entries(buckets: &[Group], shrink: fn(&Path) -> String) -> Vec<String> {
+    with_examples(buckets).map(|(group, example)| example.entry(&group, shrink)).collect()
+}
+
+/// Returns whether a run with this verdict can be shrunk. Unknown verdicts and harness errors cannot.
+pub(super) fn can_shrink(verdict: &str) -> bool {
+    ["broken", "no_convergence"].contains(&verdict)
 }
 
 /// Returns a notice if some groups have no report because of the limits. Harness errors are not counted.
@@ -227,11 +286,10 @@ impl ShrinkOutcome {
 }
 
 impl Group {
-    /// Returns the example's report and failed check, if it can be shrunk and has not been yet.
-    pub(super) fn to_shrink(&self) -> Option<(&str, &str)> {
-        let Failure { verdict, report, checker, .. } = &self.first;
-        let is_open = self.shrunk.is_none() && can_shrink(verdict);
-        report.as_deref().filter(|_| is_open).map(|report| (report, checker.as_str()))
+    /// Returns the example's report, if it can be shrunk and has not been yet.
+    fn to_shrink(&self) -> Option<&str> {
+        let is_open = self.shrunk.is_none() && can_shrink(self.first.verdict);
+        self.first.report.as_deref().filter(|_| is_open)
     }
 
     /// Converts the bucket for grouping by cause.
@@ -240,7 +298,8 @@ impl Group {
         let mut failure = sweep::Failure::new(verdict, &self.kind.bucket, *seed, reason, repro);
         (failure.count, failure.report) = (self.count, report.clone());
         failure.request.clone_from(&self.kind.request);
-        failure.actions = [&self.kind.faults[..], &self.kind.tests].concat();
+        failure.actions = [&self.first.faults[..], &self.kind.tests].concat();
+        failure.is_quoted = self.first.is_quoted;
         if let Some(ShrinkOutcome::Run(it)) = &self.shrunk {
             (failure.request, failure.actions) =
                 (it.needs.request.clone(), it.needs.actions.clone());
@@ -256,15 +315,15 @@ impl Group {
     }
 
     /// Formats `group`, whose example is that of this bucket.
-    fn entry(&self, group: &sweep::Group) -> String {
+    fn entry(&self, group: &sweep::Group, shrink: fn(&Path) -> String) -> String {
         let Group { kind, first, shrunk, .. } = self;
         let mut entry =
             format!("\n{}  {}  {}", first.verdict, count(group.count, "run"), group.title);
         let mut row = |name: &str, value: &str| {
             let _ = write!(entry, "\n  {name:<11}{value}");
         };
-        if !kind.faults.is_empty() {
-            row("faults", &kind.faults.join(", "));
+        if !first.faults.is_empty() {
+            row("faults", &first.faults.join(", "));
         }
         row("first", &format!("{} seed {}", first.scenario, first.seed));
         row("reason", first.reason.lines().next().unwrap_or_default());
@@ -276,9 +335,10 @@ impl Group {
             Some(ShrinkOutcome::Run(shrunk)) => {
                 row("shrunk to", &shrunk.left.to_string());
                 row("run it", &shrunk.repro);
-                row("its report", &page_at(Path::new(&shrunk.report), &kind.bucket.checker));
+                let check = id(&kind.bucket.checker);
+                row("its report", &format!("{}/index.html#finding={check}", shrunk.report));
                 if let Some(folder) = first.report.as_ref().filter(|_| !shrunk.complete) {
-                    row("resume", &repro::shrink(Path::new(folder)));
+                    row("resume", &shrink(Path::new(folder)));
                 }
             }
             Some(ShrinkOutcome::None(why)) => row("not shrunk", why),

@@ -6,50 +6,40 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use super::seed;
-
 /// A set of seeds, stored as ascending, non-empty ranges that neither overlap nor touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Seeds(Vec<Range<u64>>);
+pub struct Seeds(Vec<Range<u64>>);
 
 impl Seeds {
     /// Returns all seeds in ascending order.
-    pub(crate) fn all(self) -> impl Iterator<Item = u64> + Clone + Send + use<> {
+    pub fn all(self) -> impl Iterator<Item = u64> + Clone + Send + use<> {
         self.0.into_iter().flatten()
     }
 
-    pub(crate) fn count(&self) -> u64 {
+    /// Returns the number of seeds.
+    pub fn count(&self) -> u64 {
         self.0.iter().map(|range| range.end - range.start).sum()
     }
 
     /// Returns the smallest range that contains all seeds.
-    pub(crate) fn span(&self) -> Range<u64> {
+    pub fn span(&self) -> Range<u64> {
         self.0.first().map_or(0, |range| range.start)..self.0.last().map_or(0, |range| range.end)
     }
 
     /// Returns whether the set consists of more than one range.
-    pub(crate) fn has_gaps(&self) -> bool {
+    pub fn has_gaps(&self) -> bool {
         self.0.len() > 1
     }
 
-    /// Adds `base` to every seed.
-    pub(crate) fn plus(self, base: u64) -> Seeds {
-        Seeds(self.0.into_iter().map(|range| base + range.start..base + range.end).collect())
+    /// Adds one seed.
+    #[must_use]
+    pub fn with(mut self, seed: u64) -> Seeds {
+        self.0.push(seed..seed.saturating_add(1));
+        Seeds::of(self.0)
     }
-}
 
-impl From<Range<u64>> for Seeds {
-    fn from(range: Range<u64>) -> Seeds {
-        Seeds(vec![range])
-    }
-}
-
-impl FromStr for Seeds {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Seeds, String> {
-        let mut ranges =
-            text.split(',').map(|part| range(part.trim())).collect::<Result<Vec<_>, _>>()?;
+    fn of(mut ranges: Vec<Range<u64>>) -> Seeds {
+        ranges.retain(|range| !range.is_empty());
         ranges.sort_by_key(|range| range.start);
         ranges.dedup_by(|next, before| {
             let touches = next.start <= before.end;
@@ -58,15 +48,36 @@ impl FromStr for Seeds {
             }
             touches
         });
-        Ok(Seeds(ranges))
+        Seeds(ranges)
+    }
+
+    /// Adds `base` to every seed.
+    #[must_use]
+    pub(crate) fn plus(self, base: u64) -> Seeds {
+        Seeds(self.0.into_iter().map(|range| base + range.start..base + range.end).collect())
+    }
+}
+
+impl From<Range<u64>> for Seeds {
+    fn from(range: Range<u64>) -> Seeds {
+        Seeds::of(vec![range])
+    }
+}
+
+impl FromStr for Seeds {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Seeds, String> {
+        text.split(',').map(|part| range(part.trim())).collect::<Result<_, _>>().map(Seeds::of)
     }
 }
 
 fn range(text: &str) -> Result<Range<u64>, String> {
     let wrong = || "expected seeds or ranges, such as 0..100 or 3,9".to_owned();
+    let seed = |text: &str| text.parse::<u64>().map_err(|_| wrong());
     let after = |last| seed(last)?.checked_add(1).ok_or_else(wrong);
     let (from, to) = match text.split_once("..") {
-        None => (seed(text).map_err(|_| wrong())?, after(text)?),
+        None => (seed(text)?, after(text)?),
         Some((from, to)) => (seed(from)?, to.strip_prefix('=').map_or_else(|| seed(to), after)?),
     };
     if from < to { Ok(from..to) } else { Err(format!("{text} is an empty range; {}", wrong())) }

@@ -6,35 +6,37 @@
 use std::hash::Hasher as _;
 use std::ops::Range;
 
-use mettle_sweep::Date;
 use siphasher::sip::SipHasher13;
 
 use super::checkpoint;
-use crate::args::{Seeds, SweepArgs};
-use crate::error::HarnessError;
+use crate::flags::SweepFlags;
+use crate::{Date, Seeds};
 
 /// Number of seeds in a block.
 const EACH: u64 = 1_000_000;
 
 /// Returns the seeds of a sweep. With `--fresh`, `--seeds` gives offsets into the block.
-pub(super) fn seeds(args: &SweepArgs) -> Result<Seeds, HarnessError> {
-    let seeds = args.seeds.clone().unwrap_or_else(|| (0..EACH).into());
-    if !args.fresh {
+pub(super) fn seeds(flags: &SweepFlags) -> Result<Seeds, String> {
+    let seeds = flags.seeds.clone().unwrap_or_else(|| (0..EACH).into());
+    if !flags.fresh {
         return Ok(seeds);
     }
     if seeds.span().end > EACH {
-        return Err(HarnessError::TooManyFresh { most: EACH });
+        return Err(format!(
+            "--fresh provides only {EACH} seeds per day and --seed-base\n  \
+             remedy: end --seeds at {EACH}, or give another --seed-base"
+        ));
     }
-    let base = match &args.seed_base {
+    let base = match &flags.seed_base {
         Some(text) => of_text(text),
-        None => begun(args, &seeds.span()).unwrap_or_else(|| Date::today().0 * EACH),
+        None => begun(flags, &seeds.span()).unwrap_or_else(|| Date::today().0 * EACH),
     };
     Ok(seeds.plus(base))
 }
 
 /// Returns the block of an unfinished sweep in the checkpoint file, so that it can resume on a later day.
-fn begun(args: &SweepArgs, seeds: &Range<u64>) -> Option<u64> {
-    let kept = checkpoint::read(args.keep.as_ref()?).ok()?;
+fn begun(flags: &SweepFlags, seeds: &Range<u64>) -> Option<u64> {
+    let kept = checkpoint::read(flags.checkpoint.as_ref()?).ok()?;
     let is_done = kept.ended.len() as u64 >= kept.head.runs();
     kept.head.from.checked_sub(seeds.start).filter(|base| !is_done && base % EACH == 0)
 }

@@ -1,7 +1,7 @@
 //! The checkpoint file of a sweep, in NDJSON.
 //!
 //! The first line is the [`Header`]. Each further line is a [`RunRecord`], the result of a shrink, or the reason why
-//! the sweep stopped. A sweep resumes from its own checkpoint file, and `cargo sim merge` combines the files of several
+//! the sweep stopped. A sweep resumes from its own checkpoint file, and `merge` combines the files of several
 //! shards. A last line without a newline was truncated by a crash, so that run is repeated.
 
 use std::collections::BTreeMap;
@@ -9,22 +9,29 @@ use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 
-pub(in super::super) use mettle_harness::digest::hash;
 use mettle_scenarios::planted::Plant;
-use mettle_sweep::{RunRecord, Shard};
 use serde::{Deserialize, Serialize};
 
-use super::super::shipped::catalog;
-use super::super::shrink::Shrunk;
-use super::buckets::{Kind, ShrinkOutcome};
+use super::Review;
+use super::failures::{Kind, ShrinkOutcome, Shrunk};
+use super::schedule::Schedule;
 use super::stopped::Stopped;
 use super::tally::Tally;
-use crate::args::{Seeds, SweepArgs};
-use crate::error::HarnessError;
-use crate::parent::Program;
+use crate::{RunRecord, SampleRate, Seeds, Shard, now_ms};
 
 /// Version of the file format.
 const VERSION: u32 = 1;
+
+/// What a sweep tests. Only the same sweep may resume from its checkpoint.
+#[derive(Clone, Debug, Default)]
+pub struct Identity {
+    /// A hash of the programs.
+    pub build: String,
+    /// A hash of each input, by its name. It is the same on every machine.
+    pub inputs: BTreeMap<String, String>,
+    /// The enabled planted bugs.
+    pub plants: Vec<Plant>,
+}
 
 /// The first line of a checkpoint file: the sweep's parameters and build.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,43 +57,48 @@ pub(super) struct Header {
     /// The enabled planted bugs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) plants: Vec<Plant>,
+    /// The weight of each scenario, if the sweep is of a portfolio.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) weights: BTreeMap<String, u32>,
+    /// When the shard first began, in milliseconds since the Unix epoch.
+    #[serde(default)]
+    pub(super) begun_ms: u64,
 }
 
 impl Header {
-    /// Builds the header for a sweep by the running binary.
-    pub(super) fn new(
-        scenarios: BTreeMap<String, String>,
-        seeds: &Seeds,
-        args: &SweepArgs,
-        program: Program,
-    ) -> Result<Header, HarnessError> {
-        let build = hash_of_build(program)?;
-        let (from, to) = (seeds.span().start, seeds.span().end);
-        let listed = seeds.has_gaps().then(|| seeds.clone());
-        let (shard, same_permille, plants) = (args.shard, args.same.permille(), args.plant.clone());
-        Ok(Header {
+    pub(super) fn new(identity: Identity, schedule: &Schedule<'_>, same: SampleRate) -> Header {
+        let Schedule { inputs, seeds, shard, .. } = schedule;
+        let weights = inputs.iter().filter_map(|input| Some((input.name.clone(), input.weight?)));
+        Header {
             version: VERSION,
-            build,
-            scenarios,
-            from,
-            to,
-            listed,
-            shard,
-            same_permille,
-            plants,
-        })
+            build: identity.build,
+            scenarios: identity.inputs,
+            from: seeds.span().start,
+            to: seeds.span().end,
+            listed: seeds.has_gaps().then(|| seeds.clone()),
+            shard: *shard,
+            same_permille: same.permille(),
+            plants: identity.plants,
+            weights: weights.collect(),
+            begun_ms: now_ms(),
+        }
     }
 
     /// Returns whether both headers belong to the same sweep. The shard number and the build may differ.
     pub(super) fn is_shard_of(&self, other: &Header) -> bool {
-        Header { shard: other.shard, build: other.build.clone(), ..self.clone() } == *other
+        Header { shard: other.shard, build: other.build.clone(), ..self.clone() }.resumes(other)
             && self.shard.of == other.shard.of
+    }
+
+    fn resumes(&self, other: &Header) -> bool {
+        Header { begun_ms: other.begun_ms, ..self.clone() } == *other
     }
 
     /// Returns the number of runs in this shard.
     pub(super) fn runs(&self) -> u64 {
         let seeds = self.listed.as_ref().map_or(self.to - self.from, Seeds::count);
-        self.shard.share(seeds.saturating_mul(self.scenarios.len() as u64))
+        let per_seed = if self.weights.is_empty() { self.scenarios.len() as u64 } else { 1 };
+        self.shard.share(seeds.saturating_mul(per_seed))
     }
 }
 
@@ -106,29 +118,6 @@ struct Shrink {
     shrunk: Box<Shrunk>,
 }
 
-/// Returns the hash of a scenario or plan file, as 32 hex digits.
-pub(in super::super) fn hash_of(path: &Path) -> Result<String, HarnessError> {
-    let text = catalog().read_with_bases(path);
-    Ok(hash(text.map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?.as_bytes()))
-}
-
-/// Returns the hash of the running binary, the executables that it tests, and their known failures.
-pub(in super::super) fn hash_of_build(program: Program) -> Result<String, HarnessError> {
-    let bytes = std::fs::read(crate::parent::current_binary()?);
-    let mut bytes = bytes.map_err(|cause| HarnessError::NoProgram { cause })?;
-    if let Some(executables) = program.executables {
-        bytes.extend(executables.args().join(" ".as_ref()).as_encoded_bytes());
-        for path in executables.files() {
-            bytes.extend(
-                std::fs::read(path)
-                    .map_err(|cause| HarnessError::Path { path: path.clone(), cause })?,
-            );
-        }
-    }
-    bytes.extend(program.known.iter().flat_map(|(_, list)| list.text().bytes()));
-    Ok(hash(&bytes))
-}
-
 /// The contents of a checkpoint file.
 #[derive(Debug)]
 pub(super) struct Checkpoint {
@@ -145,34 +134,39 @@ pub(super) struct Checkpoint {
 
 impl Checkpoint {
     /// Adds the runs to a tally, and the shrinks by which their failures are grouped.
-    pub(super) fn add_to(&self, tally: &mut Tally) {
-        for run in &self.ended {
+    pub(super) fn add_to(&self, tally: &mut Tally, review: &mut dyn Review) {
+        tally.begun.push(self.head.begun_ms);
+        tally.done += self.ended.len() as u64;
+        for run in self.ended.iter().flat_map(RunRecord::with_others) {
+            review.add(run);
             tally.add(run);
-            let shrink = self.shrinks.iter().find(|it| run.report.as_ref() == Some(&it.example));
-            if let (Some(shrink), Some((_, finding))) = (shrink, run.finding()) {
-                tally.shrunk(Kind::of(run, &finding), ShrinkOutcome::Run(shrink.shrunk.clone()));
+            let is_own = |shrink: &&Shrink| run.report.as_ref() == Some(&shrink.example);
+            if let (Some(shrink), Some(kind)) = (self.shrinks.iter().find(is_own), Kind::of(run)) {
+                tally.failures.shrunk(kind, ShrinkOutcome::Run(shrink.shrunk.clone()));
             }
         }
     }
 
-    /// Returns the number of runs expected of this shard. Runs that `--hours` cut off do not count.
+    /// Returns the number of runs expected of this shard. Runs that the time limit cut off do not count.
     pub(super) fn wanted(&self) -> u64 {
         match self.stopped {
-            Some(Stopped::Hours(_)) => self.ended.len() as u64,
+            Some(stopped) if stopped.is_in_time() => self.ended.len() as u64,
             _ => self.head.runs(),
         }
     }
 }
 
 /// Reads a checkpoint file.
-pub(super) fn read(path: &Path) -> Result<Checkpoint, HarnessError> {
-    let text = std::fs::read_to_string(path)
-        .map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })?;
+pub(super) fn read(path: &Path) -> Result<Checkpoint, String> {
+    let text =
+        std::fs::read_to_string(path).map_err(|cause| format!("{}: {cause}", path.display()))?;
     let whole = text.rfind('\n').map_or(0, |at| at + 1);
-    let wrong = |line: usize, cause: serde_json::Error| HarnessError::KeptUnreadable {
-        path: path.to_owned(),
-        line,
-        cause,
+    let wrong = |line: usize, cause: serde_json::Error| {
+        format!(
+            "{}:{line}: invalid line in the checkpoint file: {cause}\n  \
+             remedy: name a file that `sweep --checkpoint` wrote",
+            path.display()
+        )
     };
     let mut lines = text[..whole].lines().enumerate();
     let (_, first) = lines.next().unwrap_or_default();
@@ -203,8 +197,8 @@ impl CheckpointWriter {
     pub(super) fn open(
         path: &Path,
         head: &Header,
-    ) -> Result<(CheckpointWriter, Checkpoint), HarnessError> {
-        let failed = |cause| HarnessError::KeptUnwritten { path: path.to_owned(), cause };
+    ) -> Result<(CheckpointWriter, Checkpoint), String> {
+        let failed = |cause| unwritten(path, &cause);
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder).map_err(failed)?;
         }
@@ -223,8 +217,12 @@ impl CheckpointWriter {
             return Ok((keeper, read(path)?));
         }
         let kept = read(path)?;
-        if kept.head != *head {
-            return Err(HarnessError::KeptOfAnother { path: path.to_owned() });
+        if !head.resumes(&kept.head) {
+            return Err(format!(
+                "{} is the checkpoint of a different sweep: the scenarios, seeds, shard or build differ\n  \
+                 remedy: remove the file, or name another one with --checkpoint",
+                path.display()
+            ));
         }
         file.set_len(kept.whole).map_err(failed)?;
         file.seek(SeekFrom::End(0)).map_err(failed)?;
@@ -232,7 +230,7 @@ impl CheckpointWriter {
     }
 
     /// Appends the result of one run.
-    pub(super) fn keep(&mut self, ended: &RunRecord) -> Result<(), HarnessError> {
+    pub(super) fn keep(&mut self, ended: &RunRecord) -> Result<(), String> {
         self.line(ended)
     }
 
@@ -241,22 +239,30 @@ impl CheckpointWriter {
         &mut self,
         example: &str,
         outcome: &ShrinkOutcome,
-    ) -> Result<(), HarnessError> {
+    ) -> Result<(), String> {
         let ShrinkOutcome::Run(shrunk) = outcome else { return Ok(()) };
         self.line(&Shrink { example: example.to_owned(), shrunk: shrunk.clone() })
     }
 
     /// Appends the reason why the sweep stopped.
-    pub(super) fn stop(&mut self, stopped: Stopped) -> Result<(), HarnessError> {
+    pub(super) fn stop(&mut self, stopped: Stopped) -> Result<(), String> {
         self.line(&End { stopped })
     }
 
-    fn line(&mut self, value: &impl Serialize) -> Result<(), HarnessError> {
+    fn line(&mut self, value: &impl Serialize) -> Result<(), String> {
         let mut line = serde_json::to_vec(value).expect("a checkpoint line serializes to JSON");
         line.push(b'\n');
         let written = self.file.write_all(&line);
-        written.map_err(|cause| HarnessError::KeptUnwritten { path: self.path.clone(), cause })
+        written.map_err(|cause| unwritten(&self.path, &cause))
     }
+}
+
+fn unwritten(path: &Path, cause: &std::io::Error) -> String {
+    format!(
+        "cannot write the checkpoint file {}: {cause}\n  \
+         remedy: free disk space, or pass another file to --checkpoint",
+        path.display()
+    )
 }
 
 #[cfg(test)]

@@ -2,8 +2,10 @@
 
 use std::fmt;
 
-use mettle_sweep::Limit;
 use serde::{Deserialize, Serialize};
+
+use crate::Limit;
+use crate::flags::SweepFlags;
 
 /// The reason why a sweep stopped starting runs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -15,15 +17,23 @@ pub(super) enum Stopped {
     MaxFailures(u64),
     /// The `--hours` limit was reached.
     Hours(f64),
+    /// The `--max-seconds` limit was reached.
+    MaxSeconds(u64),
 }
 
 impl Stopped {
-    /// Describes the limit of a sweep that was started with `--hours`, or without.
-    pub(super) fn by(limit: Limit, hours: Option<f64>) -> Stopped {
+    /// Returns whether the sweep has run for as long as it was asked to.
+    pub(super) fn is_in_time(self) -> bool {
+        matches!(self, Stopped::Hours(_) | Stopped::MaxSeconds(_))
+    }
+
+    pub(super) fn by(limit: Limit, flags: &SweepFlags) -> Stopped {
         match limit {
             Limit::Interrupt => Stopped::Asked,
             Limit::Failures(most) => Stopped::MaxFailures(most),
-            Limit::Time => Stopped::Hours(hours.expect("only --hours limits the time")),
+            Limit::Time => flags
+                .hours
+                .map_or(Stopped::MaxSeconds(flags.max_seconds.unwrap_or(0)), Stopped::Hours),
         }
     }
 }
@@ -34,6 +44,7 @@ impl fmt::Display for Stopped {
             Stopped::Asked => f.write_str("by Ctrl-C or SIGTERM"),
             Stopped::MaxFailures(most) => write!(f, "by --max-failures {most}"),
             Stopped::Hours(hours) => write!(f, "by --hours {hours}"),
+            Stopped::MaxSeconds(seconds) => write!(f, "by --max-seconds {seconds}"),
         }
     }
 }

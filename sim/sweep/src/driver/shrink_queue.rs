@@ -7,15 +7,9 @@
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 
-use mettle_sweep::RunRecord;
-
-use super::super::shrink;
-use super::buckets::{Group, Kind, ShrinkOutcome};
-use super::checkpoint::CheckpointWriter;
-use super::tally::count;
-use crate::console::Console;
-use crate::error::HarnessError;
-use crate::parent::{self, Program};
+use super::Subject;
+use super::failures::{Kind, ShrinkOutcome, can_shrink};
+use crate::RunRecord;
 
 /// A task for a sweep worker.
 pub(super) enum Work {
@@ -46,7 +40,6 @@ pub(super) struct ShrinkQueue {
     queue: Mutex<Queue>,
     /// Number of parallel runs of the sweep.
     jobs: usize,
-    program: Program,
     /// Held by a shrink that uses all jobs.
     all_jobs: Mutex<()>,
 }
@@ -61,24 +54,24 @@ struct Queue {
 
 impl ShrinkQueue {
     /// Creates an empty queue for a sweep with `jobs` parallel runs.
-    pub(super) fn new(jobs: usize, program: Program) -> ShrinkQueue {
-        ShrinkQueue { queue: Mutex::default(), jobs, program, all_jobs: Mutex::default() }
+    pub(super) fn new(jobs: usize) -> ShrinkQueue {
+        ShrinkQueue { queue: Mutex::default(), jobs, all_jobs: Mutex::default() }
     }
 
     /// Shrinks an example.
-    pub(super) fn shrink(&self, example: Example) -> Done {
+    pub(super) fn shrink(&self, example: Example, subject: &dyn Subject) -> Done {
         let _held = (example.jobs > 1).then(|| self.all_jobs.lock());
-        let small =
-            small(&example.report, &example.kind.bucket.checker, example.jobs, self.program);
-        Done::Shrunk(example, small)
+        let outcome = shrink(subject, &example.report, &example.kind, example.jobs);
+        Done::Shrunk(example, outcome)
     }
 
     /// Queues a failure that has become its bucket's example, unless that bucket's shrink has already started.
     pub(super) fn add(&self, ended: &RunRecord) {
-        let (Some((verdict, finding)), Some(report)) = (ended.finding(), &ended.report) else {
+        let (Some((verdict, _)), Some(kind), Some(report)) =
+            (ended.finding(), Kind::of(ended), &ended.report)
+        else {
             return;
         };
-        let kind = Kind::of(ended, &finding);
         let mut queue = self.queue();
         if can_shrink(verdict) && !queue.begun.contains(&kind) {
             // Drop the bucket's previous example, whose report has been deleted.
@@ -124,74 +117,34 @@ impl ShrinkQueue {
     }
 }
 
-/// Returns whether a run with this verdict can be shrunk. Unknown verdicts and harness errors cannot.
-pub(super) fn can_shrink(verdict: &str) -> bool {
-    ["broken", "no_convergence"].contains(&verdict)
-}
-
-fn small(report: &str, checker: &str, jobs: usize, program: Program) -> ShrinkOutcome {
-    match shrink::quietly(Path::new(report), checker, jobs, shrink::TIME, program) {
-        Ok(shrunk) => ShrinkOutcome::Run(Box::new(shrunk)),
-        Err(error) => ShrinkOutcome::None(error.to_string()),
-    }
-}
-
-/// Shrinks the remaining examples, until interrupted.
-pub(super) fn shrink_rest(
-    groups: &mut [Group],
-    mut checkpoint: Option<&mut CheckpointWriter>,
+pub(super) fn shrink(
+    subject: &dyn Subject,
+    report: &str,
+    kind: &Kind,
     jobs: usize,
-    program: Program,
-    console: Console,
-) -> Result<(), HarnessError> {
-    let stop = parent::interrupt()?;
-    let mut groups: Vec<&mut Group> =
-        groups.iter_mut().filter(|group| group.to_shrink().is_some()).collect();
-    if !groups.is_empty() {
-        let (first, seconds) = (count(groups.len() as u64, "failure"), shrink::TIME.as_secs());
-        console.text(&format!("shrinking {first}, for at most {seconds} s each"));
+) -> ShrinkOutcome {
+    match subject.shrink(Path::new(report), &kind.bucket.checker, jobs) {
+        Ok(shrunk) => ShrinkOutcome::Run(Box::new(shrunk)),
+        Err(reason) => ShrinkOutcome::None(reason),
     }
-    for group in &mut groups {
-        let Some((report, checker)) = group.to_shrink().filter(|_| !stop.is_set()) else { break };
-        let small = small(report, checker, jobs, program);
-        console.text(&small.line(&group.kind));
-        checkpoint.as_mut().map_or(Ok(()), |it| it.keep_shrink(report, &small))?;
-        group.shrunk = Some(small);
-    }
-    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
-    use mettle_sweep::Outcome;
-
     use super::*;
 
     /// Returns a failed run whose bucket is determined by `fault`.
     fn broken(seed: u64, fault: &str) -> RunRecord {
-        let verdict = serde_json::json!({
-            "version": 1, "scenario": "x", "seed": seed, "plants": [], "verdict": "broken",
-            "checker": "kv", "reason": "it broke", "findings": [], "sim_seconds": 1.0,
-            "operations": {"ok": 0, "fail": 0, "unknown": 0}, "faults": [], "probes": {}, "leaders": 0,
-            "trace_hash": "", "plan_hash": "",
-        });
         RunRecord {
-            scenario: "x".to_owned(),
-            seed,
             faults: vec![fault.to_owned()],
-            request: Vec::new(),
-            judged: Outcome::Verdict(serde_json::from_value(verdict).unwrap()),
-            cpu_seconds: 0.1,
-            peak_mb: 1.5,
-            repeated: false,
             report: Some(format!("reports/{seed}")),
-            repro: String::new(),
+            ..super::super::tests::run(seed, "broken")
         }
     }
 
     #[test]
     fn one_example_of_each_bucket_takes_the_place_of_a_run() {
-        let waiting = ShrinkQueue::new(2, Program::SIMULATOR);
+        let waiting = ShrinkQueue::new(2);
         let mut work = waiting.between((0..9).map(|seed| (0, seed)));
         let mut next = || match work.next() {
             Some(Work::Run(_, seed)) => format!("run {seed}"),

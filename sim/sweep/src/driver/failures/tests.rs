@@ -1,22 +1,14 @@
 //! Tests of failure grouping and of the report limits.
 
-use mettle_sweep::Outcome;
-
 use super::*;
 
 /// Returns a run that ended with a harness error.
 fn failed(seed: u64, reason: &str, fault: &str) -> RunRecord {
+    let repro = format!("cargo sim run x --seed {seed}");
     RunRecord {
-        scenario: "test/x".to_owned(),
-        seed,
         faults: vec![fault.to_owned()],
-        request: Vec::new(),
-        judged: Outcome::Error(reason.to_owned()),
-        cpu_seconds: 0.1,
-        peak_mb: 1.5,
-        repeated: false,
         report: Some(format!("reports/{seed}")),
-        repro: format!("cargo sim run x --seed {seed}"),
+        ..RunRecord::new("test/x", seed, Outcome::Error(reason.to_owned()), repro)
     }
 }
 
@@ -39,7 +31,7 @@ fn each_bucket_keeps_one_report() {
     let groups = buckets.groups();
     assert_eq!(groups.iter().map(|group| group.count).collect::<Vec<_>>(), [3, 1, 1]);
     assert_eq!(
-        entries(&groups)[0],
+        entries(&groups, |_| String::new())[0],
         "\nerror  4 runs  harness: stuck: no event in 10 s\n\
          \x20 faults     kill\n\
          \x20 first      test/x seed 4\n\

@@ -3,24 +3,26 @@
 use std::hash::Hasher as _;
 use std::str::FromStr;
 
-use mettle_scenarios::Plan;
 use siphasher::sip::SipHasher13;
 
-/// A sampling rate for plans, in thousandths. Whether a plan is sampled depends only on its scenario and seed.
+/// A sampling rate for runs, in thousandths. Whether a run is sampled depends only on its scenario and seed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SampleRate(u32);
+pub struct SampleRate(u32);
 
 impl SampleRate {
+    /// Samples every run.
+    pub const ALL: SampleRate = SampleRate(1000);
+
     /// Returns the rate in thousandths.
     pub(crate) fn permille(self) -> u32 {
         self.0
     }
 
-    /// Returns whether the plan is in the sample.
-    pub(crate) fn has(self, plan: &Plan) -> bool {
+    /// Returns whether the run is in the sample.
+    pub(crate) fn has(self, scenario: &str, seed: u64) -> bool {
         let mut hasher = SipHasher13::new();
-        hasher.write(plan.scenario.as_bytes());
-        hasher.write_u64(plan.seed);
+        hasher.write(scenario.as_bytes());
+        hasher.write_u64(seed);
         hasher.finish() % 1000 < u64::from(self.0)
     }
 }
@@ -45,12 +47,9 @@ mod tests {
 
     #[test]
     fn a_sample_rate_selects_that_fraction_of_seeds() {
-        let text = "title='t'\nwhy='w'\n[cluster]\n";
-        let scenario = mettle_scenarios::parse("x", "test/x", text, &[]).unwrap();
-        let plan = |seed| crate::planner::plan(&scenario, seed, &[]);
         let of = |share: &str| {
             let share: SampleRate = share.parse().unwrap();
-            (0..500).filter(|seed| share.has(&plan(*seed))).count()
+            (0..500).filter(|seed| share.has("test/x", *seed)).count()
         };
         assert_eq!((of("0%"), of("100%")), (0, 500));
         assert!((25..75).contains(&of("10%")), "{}", of("10%"));

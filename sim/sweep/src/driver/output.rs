@@ -1,0 +1,225 @@
+//! The result of `sweep` and `merge`: the exit code, the page, the JUnit file and the record of the night.
+
+use std::path::{Path, PathBuf};
+
+use mettle_checker::display::xml;
+use mettle_reports::sweep::{self, page};
+use mettle_reports::verdict::Status;
+use serde::Serialize;
+
+use super::failures::{self, Group};
+use super::tally::Tally;
+use super::{EXIT_ERROR, Objection, Remarks, Review, Summary};
+use crate::flags::OutputFlags;
+use crate::nightly::{self, Night, Totals};
+use crate::{Shard, relative_path};
+
+/// Where the results of a sweep go.
+pub struct Output<'a> {
+    /// The files that the user asked for.
+    pub flags: &'a OutputFlags,
+    /// The directory of the reports and the page.
+    pub directory: &'a Path,
+    /// The command's name, such as `cargo sim sweep`.
+    pub name: &'a str,
+    /// The whole command line.
+    pub command: String,
+    /// Returns the command that shrinks a report further.
+    pub shrink_command: fn(&Path) -> String,
+}
+
+/// The result of a sweep. It serializes as the output of `--json`.
+#[derive(Debug, Serialize)]
+pub struct Finished {
+    /// The totals.
+    #[serde(flatten)]
+    pub summary: Summary,
+    /// The failures by signature.
+    pub groups: Vec<sweep::Group>,
+    /// The path of the page, unless it could not be written.
+    pub page: Option<String>,
+    /// The summary as text.
+    #[serde(skip)]
+    pub text: String,
+    /// A few lines about each of the groups.
+    #[serde(skip)]
+    pub entries: Vec<String>,
+    /// The last lines: where the pages are, and which failures are new.
+    #[serde(skip)]
+    pub footer: Vec<String>,
+    /// The files that could not be written. They make the exit code [`EXIT_ERROR`].
+    #[serde(skip)]
+    pub errors: Vec<String>,
+    /// The most severe exit code, in the order 1, 4, 2, 3, 0.
+    #[serde(skip)]
+    pub exit_code: u8,
+}
+
+impl Finished {
+    /// Returns all that a terminal shows.
+    pub fn lines(&self) -> impl Iterator<Item = &str> {
+        let body = std::iter::once(&self.text).chain(&self.entries).map(String::as_str);
+        body.chain([""]).chain(self.footer.iter().map(String::as_str))
+    }
+}
+
+impl Output<'_> {
+    /// Replaces the files of an earlier sweep, so that a killed one does not leave a passing result behind.
+    pub(super) fn begin(&self, tally: &Tally, shard: Shard) -> Result<(), String> {
+        let _ = std::fs::remove_file(self.page_path(shard));
+        if let Some(directory) = &self.flags.nightly {
+            std::fs::create_dir_all(directory).map_err(|cause| unwritten(directory, &cause))?;
+        }
+        self.write_junit(tally, tally.incompleteness().as_deref())
+    }
+
+    /// Writes the files. `notices` follow the summary.
+    pub(super) fn finish(
+        &self,
+        tally: &Tally,
+        review: &dyn Review,
+        notices: Vec<String>,
+        shard: Shard,
+    ) -> Finished {
+        let summary = tally.summary();
+        let remarks = review.remarks(&summary);
+        let shortfall = shortfall(tally, &summary, &remarks);
+        let mut finished = Finished {
+            groups: failures::by_cause(&summary.buckets),
+            page: None,
+            text: [vec![summary.text(&remarks)], notices].concat().join("\n"),
+            entries: failures::entries(&summary.buckets, self.shrink_command),
+            footer: Vec::new(),
+            errors: tally.error.iter().cloned().collect(),
+            exit_code: exit_code(&summary, &remarks, shortfall.is_some()),
+            summary,
+        };
+        let path = self.page_path(shard);
+        let html = self.render(&finished, shortfall.as_slice(), &remarks.sections);
+        // The page only repeats the summary, so the verdict stands without it.
+        match std::fs::create_dir_all(self.directory).and_then(|()| std::fs::write(&path, html)) {
+            Ok(()) => finished.page = Some(path.display().to_string()),
+            Err(cause) => finished.footer.push(format!("warning: {}", unwritten(&path, &cause))),
+        }
+        finished.footer.extend(finished.page.iter().map(|page| format!("page {page}")));
+        finished.errors.extend(self.write_junit(tally, shortfall.as_deref()).err());
+        if let Some(directory) = &self.flags.nightly {
+            let mut night = self.night(tally, &finished, directory);
+            match nightly::publish(directory, &mut night, shortfall.as_slice(), &remarks.sections) {
+                Ok(()) => finished.footer.extend(night.lines(directory)),
+                Err(error) => finished.errors.push(error),
+            }
+        }
+        if !finished.errors.is_empty() {
+            finished.exit_code = EXIT_ERROR;
+        }
+        finished
+    }
+
+    /// Shards may share a directory, so each has its own page.
+    fn page_path(&self, shard: Shard) -> PathBuf {
+        self.directory.join(match shard {
+            Shard { of: 1, .. } => "sweep.html".to_owned(),
+            Shard { number, of } => format!("sweep-{number}-of-{of}.html"),
+        })
+    }
+
+    fn write_junit(&self, tally: &Tally, shortfall: Option<&str>) -> Result<(), String> {
+        let (Some(path), Some(junit)) = (&self.flags.junit, &tally.junit) else { return Ok(()) };
+        std::fs::write(path, junit.print(self.name, shortfall))
+            .map_err(|cause| unwritten(path, &cause))
+    }
+
+    fn render(&self, finished: &Finished, problems: &[String], own_sections: &str) -> String {
+        let Finished { summary, text, exit_code, .. } = finished;
+        let verdict = match exit_code {
+            0 => "pass",
+            1 => "broken",
+            2 => "no convergence",
+            3 => "unknown",
+            _ => "error",
+        };
+        let groups = sweep::groups(&linked(summary, self.directory));
+        let sections = format!(
+            "{}{}{own_sections}<section><h2>Summary</h2><pre><code>{}</code></pre></section>\n",
+            page::group_section("Failures", groups.into_iter().map(|group| (group, String::new()))),
+            page::known_section(&summary.known),
+            xml(text)
+        );
+        let runs = format!("Sweep of {}", text.lines().next().unwrap_or_default());
+        let title = summary.servers.iter().fold(runs, |title, server| title + " · " + server);
+        page::document(verdict, &title, &self.command, problems, &sections)
+    }
+
+    fn night(&self, tally: &Tally, finished: &Finished, directory: &Path) -> Night {
+        let summary = &finished.summary;
+        let is_only_incomplete = tally.failed() == 0 && summary.left > 0;
+        let verdict = match finished.exit_code {
+            0 => "green",
+            3 if is_only_incomplete => "unfinished",
+            _ => "red",
+        };
+        Night {
+            verdict: verdict.to_owned(),
+            command: self.command.clone(),
+            sweep: Totals {
+                runs: summary.runs,
+                pass: summary.pass,
+                failed: summary.broken + summary.no_convergence + summary.error,
+                errors: summary.error,
+                undecided: summary.unknown,
+                repeated: summary.repeated,
+                ok_operations: summary.ok_operations,
+                checked_operations: summary.checked_operations,
+                core_seconds: summary.cpu_seconds,
+                sim_seconds: summary.sim_seconds,
+                peak_mb: summary.peak_mb,
+            },
+            groups: linked(summary, directory),
+            known: summary.known.clone(),
+            known_exposure: summary.known_exposure.clone(),
+            coverage: summary.coverage.clone(),
+            ..Night::begun_at(tally.begun.clone())
+        }
+    }
+}
+
+/// Returns the failures, with the paths of their reports relative to a page in `directory`.
+fn linked(summary: &Summary, directory: &Path) -> Vec<sweep::Failure> {
+    let mut failures: Vec<_> = summary.buckets.iter().map(Group::failure).collect();
+    for failure in &mut failures {
+        // A checkpoint may name reports that are on another machine.
+        failure.report.take_if(|report| !Path::new(report).is_dir());
+        failure.relink(|report| {
+            let path = relative_path(directory, Path::new(report));
+            path.map_or_else(|_| report.to_owned(), |path| path.display().to_string())
+        });
+    }
+    failures
+}
+
+/// Returns the reason why the sweep does not pass even if all its runs did, if there is one.
+fn shortfall(tally: &Tally, summary: &Summary, remarks: &Remarks) -> Option<String> {
+    let objection = remarks.objections.first();
+    let objection = objection.map(|(Objection::Error(why) | Objection::Unknown(why))| why.clone());
+    summary.known_exposure.excess().or_else(|| tally.incompleteness()).or(objection)
+}
+
+fn exit_code(summary: &Summary, remarks: &Remarks, has_shortfall: bool) -> u8 {
+    let is_error = |objection: &Objection| matches!(objection, Objection::Error(_));
+    if summary.broken > 0 || summary.known_exposure.excess().is_some() {
+        Status::Broken.exit_code()
+    } else if summary.error > 0 || remarks.objections.iter().any(is_error) {
+        EXIT_ERROR
+    } else if summary.no_convergence > 0 {
+        Status::NoConvergence.exit_code()
+    } else if summary.unknown > 0 || has_shortfall {
+        Status::Unknown.exit_code()
+    } else {
+        0
+    }
+}
+
+fn unwritten(path: &Path, cause: &std::io::Error) -> String {
+    format!("cannot write {}: {cause}", path.display())
+}
