@@ -268,7 +268,11 @@ impl Cluster {
     /// Makes the member join an existing cluster, from its next start on.
     pub fn joins(&self, number: Member) {
         self.member(number).settings.joins = true;
-        let cluster = self.model().peer_urls();
+        let mut cluster = self.model().peer_urls();
+        // `member add` prints flags that name the new member, also if the model has just seen its predecessor go.
+        if cluster.iter().all(|(member, _)| *member != number) {
+            cluster.push((number, self.model().machine(number).flags.peer_url));
+        }
         self.model().update(number, |it| (it.flags.cluster, it.flags.existing) = (cluster, true));
     }
 

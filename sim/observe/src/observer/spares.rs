@@ -154,7 +154,7 @@ impl Observer {
     pub(super) fn spare_storage(&self, event: &StorageEvent<'_>) {
         if let Some(member) = self.current_spare() {
             self.with_drill(|rules, now_ns, media| {
-                rules.check(now_ns, member, Event::Storage(event), media)
+                rules.check(now_ns, member, Event::Storage(event), media);
             });
         }
     }
@@ -220,7 +220,7 @@ impl Observer {
         }
         if let Some(member) = self.current_spare() {
             self.with_drill(|rules, now_ns, media| {
-                rules.check(now_ns, member, Event::Probe(name), media)
+                rules.check(now_ns, member, Event::Probe(name), media);
             });
         }
     }
