@@ -186,10 +186,12 @@ impl Refusal {
         })
     }
 
-    /// Returns why `error` is wrong, given the voters that the receiver has long been connected to.
+    /// Returns why `error` is wrong, given the voters that the receiver has long been connected to. If the run
+    /// `is_young`, they may not have published themselves yet.
     pub(crate) fn why_wrong(
         &self,
         error: &str,
+        is_young: bool,
         is_connected: impl Fn(&Listed) -> bool,
     ) -> Option<String> {
         let connected = voters(&self.members).filter(|it| is_connected(it)).count();
@@ -197,7 +199,7 @@ impl Refusal {
         let mut members = self.members.clone();
         for member in members
             .iter_mut()
-            .filter(|member| member.client_urls.is_empty() && !is_connected(member))
+            .filter(|member| member.client_urls.is_empty() && (is_young || !is_connected(member)))
         {
             member.name.clear();
         }

@@ -24,7 +24,7 @@ pub(super) fn check_refusal(run: &RunContext, at: Member, call_ns: u64, error: &
     };
     let refusal = Refusal::find(model, at, call_ns..run.now_ns());
     let Some(refusal) = refusal.filter(|_| is_stable(at)) else { return };
-    let wrong = refusal.why_wrong(error, |voter| {
+    let wrong = refusal.why_wrong(error, call_ns < STABLE_NS, |voter| {
         Member::all(run.spec.members).any(|it| is_stable(it) && is_on(voter, it))
     });
     run.verify(
