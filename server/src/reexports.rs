@@ -44,6 +44,9 @@ pub mod config {
 
 /// Raft consensus: replicates one log of commands across the cluster and tolerates the failure of a minority.
 pub mod consensus {
+    #[cfg(madsim)]
+    #[doc(hidden)]
+    pub use mettle_core::consensus::testbed;
     pub use mettle_core::consensus::{
         Core, INFLIGHT_BYTES_MAX, MembershipChange, ProposeError, TransferError,
     };

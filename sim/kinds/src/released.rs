@@ -1,7 +1,8 @@
 //! The declared actions that `mettle-scenarios` must read without the harness: it released them, or its scenarios name them.
 
 use crate::{
-    ANY_RUNNING, Declaration, Family, FaultImpact, Group, Need, ProcessState, Requirement, Targets,
+    ANY_RUNNING, Declaration, Family, FaultImpact, Group, Need, Parameter, ProcessState,
+    Requirement, Targets,
 };
 
 const SECOND: u64 = 1_000_000_000;
@@ -154,6 +155,47 @@ pub static EPILOGUE: Declaration = Declaration {
     ..Declaration::DEFAULTS
 };
 
+/// `early_end`.
+#[doc(hidden)]
+pub static EARLY_END: Declaration = Declaration {
+    name: "early_end",
+    family: Family::Maintenance,
+    about: "Ends the run with its traffic, without the recovery, the directed tests and the epilogue. A swarm then has \
+            two election timeouts after its faults, instead of a quiet period. The verdict says what was not checked. \
+            The target and the time have no effect.",
+    effect: "the run ended early",
+    targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
+    impact: FaultImpact::Nothing,
+    only_simulated: Some("a run with real processes always waits for the cluster to recover"),
+    ..Declaration::DEFAULTS
+};
+
+/// The number of cases of [`RAFT_CORE`].
+#[doc(hidden)]
+pub const CASES: Parameter = Parameter::number("cases", 1..=100_000, 300);
+
+/// `raft_core`.
+#[doc(hidden)]
+pub static RAFT_CORE: Declaration = Declaration {
+    name: "raft_core",
+    family: Family::Maintenance,
+    about: "After the run, tests the Raft core alone in `cases` small clusters, without a runtime or files. A failed \
+            case is shrunk, and its events are in the message. The target and the time have no effect.",
+    effect: "the cases ran",
+    parameters: &[CASES],
+    targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
+    impact: FaultImpact::Nothing,
+    requires: Requirement::BUILT_IN_SERVER,
+    only_simulated: Some("a real process does not expose its Raft core"),
+    ..Declaration::DEFAULTS
+};
+
+/// Returns whether an action only says how a run ends. Such an action causes no failure, and no swarm draws it.
+#[doc(hidden)]
+pub fn shapes_the_end(name: &str) -> bool {
+    [EPILOGUE.name, EARLY_END.name].contains(&name)
+}
+
 /// `neighbour_adds`.
 pub static NEIGHBOUR_ADDS: Declaration = Declaration {
     name: "neighbour_adds",
@@ -187,7 +229,7 @@ const BESIDE_NEIGHBOUR: Declaration = Declaration {
 /// The fault id of the epilogue's tests and of the faults that they inject, whether or not the plan has an [`EPILOGUE`].
 pub const EPILOGUE_ID: u32 = u32::MAX - 2;
 
-pub(crate) static ALL: [&Declaration; 12] = [
+pub(crate) static ALL: [&Declaration; 14] = [
     &FREEZE_THREAD,
     &SUSPEND_UNEVENLY,
     &WRITE_BURST,
@@ -196,6 +238,8 @@ pub(crate) static ALL: [&Declaration; 12] = [
     &SWAP_SERVER,
     &RECOVERY_DRILL,
     &EPILOGUE,
+    &EARLY_END,
+    &RAFT_CORE,
     &NEIGHBOUR_ADDS,
     &NEIGHBOUR_FLAGS,
     &crate::window::HOLD_WINDOW,

@@ -202,6 +202,8 @@ pub(crate) struct Settings {
     pub(crate) latency_ns: u64,
     /// The entries that a log holds when it is due to be truncated.
     pub(crate) log_entries: u64,
+    /// Whether the run ends with its faults, when a member may still lag.
+    pub(crate) ends_early: bool,
     /// See [`DurableLog::is_wary`](crate::wal::DurableLog::is_wary).
     pub(crate) takes_precautions: bool,
     #[cfg(madsim)]
@@ -214,5 +216,7 @@ impl Settings {
         self.election_ns = spec.cluster.election_ms * 1_000_000;
         self.latency_ns = latency.base_ns + latency.jitter_ns + latency.tail_ns;
         self.log_entries = spec.cluster.snapshot_count + spec.cluster.catch_up_entries;
+        let early_end = mettle_kinds::released::EARLY_END.name;
+        self.ends_early = spec.actions.iter().any(|planned| planned.action.name() == early_end);
     }
 }

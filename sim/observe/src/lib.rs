@@ -12,6 +12,7 @@
 
 pub mod bulk;
 pub mod check;
+pub mod core_cases;
 #[cfg(test)]
 mod fixture;
 pub mod model;

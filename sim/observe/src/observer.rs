@@ -27,6 +27,7 @@ use mettle_world::trace::Topic;
 pub use self::spares::EffectTrap;
 pub use self::windows::Gate;
 use crate::check::{Event, ReportedFact};
+use crate::core_cases;
 use crate::model::Model;
 use crate::recovery::{self, Recovery, Source};
 use crate::rules::Rules;
@@ -273,6 +274,9 @@ fn enters(waited: &RunEvent, entered: StateSet) -> bool {
 
 impl Hook for Observer {
     fn probe(&self, name: &'static str) {
+        if core_cases::is_playing() {
+            return;
+        }
         if name.starts_with(window::PROBE_PREFIX) {
             return self.reach_window(name);
         }
@@ -314,6 +318,9 @@ impl Hook for Observer {
     }
 
     fn fact(&self, fact: Fact) {
+        if core_cases::is_playing() {
+            return core_cases::hear(fact);
+        }
         let Some(member) = self.current_member() else { return self.spare_fact(fact) };
         if sabotaged!("no fact is heard") {
             return;
@@ -380,6 +387,9 @@ impl Hook for Observer {
     }
 
     fn talk(&self, talk: &RaftEvent<'_>) {
+        if core_cases::is_playing() {
+            return core_cases::talk(talk);
+        }
         let Some(member) = self.current_member() else { return self.spare_event(talk) };
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
@@ -437,11 +447,12 @@ impl Hook for Observer {
     }
 
     fn is_watching(&self) -> bool {
-        self.0.environment.trace.is_watched()
+        !core_cases::is_playing() && self.0.environment.trace.is_watched()
     }
 
     fn is_asking(&self) -> bool {
-        self.0.has_faults || self.0.reports_status.load(Ordering::Relaxed) || self.is_watching()
+        let wants_status = self.0.has_faults || self.0.reports_status.load(Ordering::Relaxed);
+        (wants_status && !core_cases::is_playing()) || self.is_watching()
     }
 
     fn said(&self, said: &TracedMessage<'_>) {

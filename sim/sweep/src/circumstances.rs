@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::Requests;
 
-/// Its tests run without this action.
-const EPILOGUE: &str = "epilogue";
+/// These only say how a run ends.
+const ENDINGS: [&str; 2] = ["epilogue", "early_end"];
 
 /// The request that went wrong, and the actions of the run. After a complete shrink, the failure needs them all.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -25,7 +25,8 @@ pub struct Circumstances {
 impl Circumstances {
     /// Describes a finding of the run in `report`. A history that is missing, or is not one of etcd's API, has no tags.
     pub fn of(report: &Path, verdict: &Verdict, finding: &Finding) -> Circumstances {
-        let fired = verdict.faults.iter().filter(|it| it.fired > 0 && it.name != EPILOGUE);
+        let fired =
+            verdict.faults.iter().filter(|it| it.fired > 0 && !ENDINGS.contains(&&*it.name));
         let mut actions: Vec<String> =
             fired.map(|it| &it.name).chain(&verdict.directed_tests).cloned().collect();
         actions.sort_unstable();

@@ -51,6 +51,8 @@ impl Membership {
 impl Core {
     /// Appends the barrier entry. Called on the leader when a joint membership takes effect.
     pub(super) fn begin_joint(&mut self) {
+        // A transfer needs a log that stands still.
+        self.cancel_transfer();
         self.append_change(Payload::Empty);
     }
 

@@ -106,5 +106,8 @@ pub use self::transfer::TransferError;
 pub use self::types::*;
 pub use progress::INFLIGHT_BYTES_MAX;
 
+#[cfg(any(test, madsim))]
+#[doc(hidden)]
+pub mod testbed;
 #[cfg(test)]
 mod tests;

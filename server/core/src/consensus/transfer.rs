@@ -92,8 +92,14 @@ impl Core {
         if planted!("transfer_to_arbiter_continues") {
             return;
         }
-        probe::fact(probe::Fact::Other { what: "cancels transfer", number: to });
-        self.role_state.expect_leader().transfer = None;
+        self.cancel_transfer();
+    }
+
+    /// Ends the leader's transfer, if it has one.
+    pub(super) fn cancel_transfer(&mut self) {
+        if let Some(Transfer { to, .. }) = self.role_state.expect_leader().transfer.take() {
+            probe::fact(probe::Fact::Other { what: "cancels transfer", number: to });
+        }
     }
 
     /// Advances the transfer timer by one tick, and aborts the transfer after an election timeout.

@@ -8,7 +8,7 @@
 
 use std::ops::Range;
 
-use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL};
+use mettle_kinds::released::{EARLY_END, EPILOGUE, RAFT_CORE, RECOVERY_DRILL};
 use mettle_scenarios::fault::{DiskFault, Fault, ImageFault, ProcessFault};
 use mettle_spec::PlannedAction;
 #[cfg(madsim)]
@@ -71,7 +71,7 @@ fn may_interfere(actions: &[PlannedAction], this: u32, time: Range<u64>) -> bool
         other.id != this
             && !is_harmless
             // These follow the history.
-            && ![RECOVERY_DRILL.name, EPILOGUE.name].contains(&other.action.name())
+            && ![RECOVERY_DRILL.name, EPILOGUE.name, EARLY_END.name, RAFT_CORE.name].contains(&other.action.name())
             && other.at_ns < time.end
             && time.start <= latest_ns + other.duration_ns
     })

@@ -8,9 +8,13 @@ mod directed;
 #[cfg(madsim)]
 mod drill;
 #[cfg(madsim)]
+mod early_end;
+#[cfg(madsim)]
 mod epilogue;
 #[cfg(madsim)]
 mod maintenance;
+#[cfg(madsim)]
+mod raft_core;
 #[cfg(madsim)]
 mod retention;
 
@@ -29,6 +33,8 @@ pub use directed::MinimalQuorum;
 
 const ALL: &[Phase] = &[
     #[cfg(madsim)]
+    early_end::PHASE,
+    #[cfg(madsim)]
     maintenance::PHASE,
     directed::BEFORE_RECOVERY,
     converge::RECOVERY,
@@ -40,6 +46,8 @@ const ALL: &[Phase] = &[
     epilogue::PHASE,
     #[cfg(madsim)]
     drill::PHASE,
+    #[cfg(madsim)]
+    raft_core::PHASE,
 ];
 
 /// The states of a run in which a phase can begin.

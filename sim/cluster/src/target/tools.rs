@@ -75,6 +75,15 @@ pub trait Tools: Send + Sync + 'static {
     /// Returns whether a WAL segment has the format of a recycled one, which the previous version cannot read.
     fn is_recycled_segment(&self, bytes: &[u8]) -> bool;
 
+    /// Plays the case of the Raft core that `seed` draws, and adds to the cases that each check has `examined`. Returns
+    /// the violated check and its message, if there is one.
+    #[cfg(madsim)]
+    fn test_core(
+        &self,
+        seed: u64,
+        examined: &mut std::collections::BTreeMap<&'static str, u64>,
+    ) -> Option<(&'static str, String)>;
+
     /// Returns whether the server catches this panic, so that it does not end the run.
     fn catches(&self, panic: &PanicHookInfo<'_>) -> bool;
 }

@@ -1,6 +1,8 @@
 //! All of the harness's calls into Mettle's server: its configuration, its exits, its recovery and its tools.
 
 mod config;
+#[cfg(madsim)]
+mod core_cases;
 mod exit;
 #[cfg(madsim)]
 mod recovery;

@@ -172,9 +172,19 @@ impl Tools for ServerTools {
         wal::is_recycled(bytes)
     }
 
-    /// redb panics on some corrupt pages. The store converts that to an error, and the member exits.
+    #[cfg(madsim)]
+    fn test_core(
+        &self,
+        seed: u64,
+        examined: &mut BTreeMap<&'static str, u64>,
+    ) -> Option<(&'static str, String)> {
+        super::core_cases::test(seed, examined)
+    }
+
+    /// redb panics on some corrupt pages. The store converts that to an error, and the member exits. A case of the
+    /// Raft core panics at a violation.
     fn catches(&self, panic: &PanicHookInfo<'_>) -> bool {
-        mettle_server::mvcc::is_damage(panic)
+        mettle_server::mvcc::is_damage(panic) || mettle_observe::core_cases::is_playing()
     }
 }
 

@@ -46,7 +46,7 @@ impl Check for LogLength {
                 self.delayed.insert(member, (index, now_ns));
             }
         }
-        if !matches!(event, Event::End) {
+        if !matches!(event, Event::End) || at.settings.ends_early {
             return None;
         }
         let log = at.durable.log_of(at.media, member)?;

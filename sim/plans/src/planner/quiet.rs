@@ -1,5 +1,6 @@
 //! Ends the traffic of a swarm's run with a period without faults, so that the availability checks have cases.
 
+use mettle_kinds::released::EARLY_END;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Fault, ProcessFault};
 use mettle_scenarios::plan::PlannedFault;
@@ -16,6 +17,12 @@ pub(super) fn append(plan: &mut Plan, is_short: bool) {
     // The margin lets a fault that starts late have an effect.
     let healed_ns = faults_ns + faults_ns / 20;
     heal_by(plan, healed_ns);
+    if plan.faults.iter().any(|planned| planned.fault.word() == EARLY_END.name) {
+        // This leaves time for an election, which shows what the last fault has done.
+        plan.duration_ns =
+            (healed_ns + 2 * plan.cluster.election_ms * MILLISECOND).next_multiple_of(MILLISECOND);
+        return;
+    }
     let recovered_ns = healed_ns + plan.service.recovery * plan.cluster.election_ms * MILLISECOND;
     plan.duration_ns = recovered_ns
         .div_ceil(100 - CHECKED_PERCENT)

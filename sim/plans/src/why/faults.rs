@@ -6,7 +6,7 @@
 //! Most faults are irrelevant, so they are removed in groups. A group is bisected only if removing it lets some
 //! continuation avoid the failure. The faults that remain may only shift the timing, which [`timing`] tests.
 
-use mettle_kinds::released::EPILOGUE;
+use mettle_kinds::released::shapes_the_end;
 use mettle_scenarios::Plan;
 
 use super::{AnalyzedFault, Continuations, Sample, all_fail, timing};
@@ -25,7 +25,7 @@ pub(super) fn asked<C: Continuations>(
     let tests =
         crate::planner::directed_tests(plan).into_iter().map(|test| (test.id(), test.name()));
     let faults = plan.faults.iter().map(|it| (it.id, it.fault.word()));
-    for (id, name) in faults.filter(|(_, name)| *name != EPILOGUE.name).chain(tests) {
+    for (id, name) in faults.filter(|(_, name)| !shapes_the_end(name)).chain(tests) {
         let struck = strikes.iter().find(|strike| strike.id == id);
         let Some(strike) = struck.filter(|strike| strike.start_ns <= until_ns) else { continue };
         asked.push(AnalyzedFault {

@@ -67,8 +67,8 @@ pub(super) struct Unreached {
     demanded: Vec<String>,
 }
 
-/// Begins the ids of the checks that need etcd or a script, so that no swarm of the built-in server has a case.
-const NOT_DRAWN: [&str; 2] = ["database.", "rpc."];
+/// Begins the ids of the checks that need etcd, a script or `raft_core`, so that no swarm of the built-in server has a case.
+const NOT_DRAWN: [&str; 3] = ["database.", "rpc.", "raft.core_cases"];
 
 impl Unreached {
     /// Computes the gaps from a sweep's counters.

@@ -54,8 +54,7 @@ impl Gaps {
 fn never_fired(faults: &[FaultCount]) -> Vec<&'static str> {
     let kinds = fault::all().map(|(_, kind)| kind);
     let kinds = kinds.filter(|kind| !Requirement::from(*kind).is_executable());
-    // The epilogue runs without this action.
-    let kinds = kinds.filter(|kind| kind.word != mettle_kinds::released::EPILOGUE.name);
+    let kinds = kinds.filter(|kind| !mettle_kinds::released::shapes_the_end(kind.word));
     let has_fired = |name: &str| faults.iter().any(|fault| fault.name == name && fault.fired > 0);
     kinds.map(|kind| kind.word).filter(|name| !has_fired(name)).collect()
 }

@@ -6,18 +6,28 @@ use crate::consensus::{
     AppendBatch, Config, Core, Entry, HardState, Index, MemberKind, Membership, Message,
     MessageBody, NodeId, Payload, SnapshotMark, Stored, Term,
 };
+use crate::probe::{Fact, fact};
+
+/// Tells the simulator whose events follow, because all members share one task.
+pub(super) fn announce(id: NodeId) {
+    fact(Fact::Other { what: "acts", number: id });
+}
+
+fn announce_start(id: NodeId) {
+    fact(Fact::Other { what: "starts", number: id });
+}
 
 /// The durable Raft state of a member, which survives a power loss.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(super) struct Disk {
-    pub(super) hard_state: HardState,
-    pub(super) snapshot: SnapshotMark,
-    pub(super) entries: Vec<Entry>,
+pub(in crate::consensus) struct Disk {
+    pub(in crate::consensus) hard_state: HardState,
+    pub(in crate::consensus) snapshot: SnapshotMark,
+    pub(in crate::consensus) entries: Vec<Entry>,
 }
 
 impl Disk {
     /// Persists a batch atomically.
-    pub(super) fn write(&mut self, batch: AppendBatch) {
+    pub(in crate::consensus) fn write(&mut self, batch: AppendBatch) {
         self.hard_state = batch.hard_state.unwrap_or(self.hard_state);
         if let Some(mark) = batch.snapshot {
             self.snapshot = mark;
@@ -33,7 +43,7 @@ impl Disk {
     }
 
     /// Returns the term of the entry at `index`, if it is on disk.
-    pub(super) fn term_at(&self, index: Index) -> Option<Term> {
+    pub(in crate::consensus) fn term_at(&self, index: Index) -> Option<Term> {
         if index == self.snapshot.index {
             return Some(self.snapshot.term);
         }
@@ -44,29 +54,30 @@ impl Disk {
 
 /// A test member. It stands in for the event loop, storage and state machine around a core.
 #[derive(Clone, Debug)]
-pub(super) struct Member {
-    pub(super) config: Config,
-    pub(super) core: Core,
-    pub(super) is_up: bool,
-    pub(super) disk: Disk,
+pub(in crate::consensus) struct Member {
+    pub(in crate::consensus) config: Config,
+    pub(in crate::consensus) core: Core,
+    pub(in crate::consensus) is_up: bool,
+    pub(in crate::consensus) disk: Disk,
     /// Batches submitted to storage that are not yet durable.
-    pub(super) writing: VecDeque<AppendBatch>,
+    pub(in crate::consensus) writing: VecDeque<AppendBatch>,
     /// The state machine, modelled as the list of all applied entries.
-    pub(super) state: Vec<Entry>,
+    pub(in crate::consensus) state: Vec<Entry>,
     /// Number of entries in `state` that are durable.
-    pub(super) flushed: usize,
+    pub(in crate::consensus) flushed: usize,
     /// Whether apply progress is withheld from the core, to simulate a stalled state machine.
-    pub(super) is_halted: bool,
+    pub(in crate::consensus) is_halted: bool,
     /// The kind of each member. If there are any, follower commit is allowed.
-    pub(super) kinds: Vec<(NodeId, MemberKind)>,
+    pub(in crate::consensus) kinds: Vec<(NodeId, MemberKind)>,
     /// The initial membership.
     declared: Membership,
 }
 
 impl Member {
-    pub(super) fn new(config: Config, snapshot: SnapshotMark) -> Self {
+    pub(in crate::consensus) fn new(config: Config, snapshot: SnapshotMark) -> Self {
         let declared = snapshot.membership.clone();
         let disk = Disk { snapshot, ..Disk::default() };
+        announce_start(config.id);
         let core = Core::new(config.clone(), stored(&disk, &[]));
         Self {
             config,
@@ -83,7 +94,7 @@ impl Member {
     }
 
     /// Passes `kinds` to the core, which forgets them at a restart.
-    pub(super) fn announce_kinds(&mut self) {
+    pub(in crate::consensus) fn announce_kinds(&mut self) {
         self.core.allow_follower_commit(!self.kinds.is_empty());
         for &(id, kind) in &self.kinds {
             self.core.set_kind(id, Some(kind));
@@ -91,7 +102,7 @@ impl Member {
     }
 
     /// Returns every membership that the state machine has applied, newest first, ending with the initial one.
-    pub(super) fn memberships(&self) -> impl Iterator<Item = &Membership> {
+    pub(in crate::consensus) fn memberships(&self) -> impl Iterator<Item = &Membership> {
         let changes = self.state.iter().rev().filter_map(|entry| match &entry.payload {
             Payload::Membership { membership, .. } => Some(&**membership),
             _ => None,
@@ -100,13 +111,13 @@ impl Member {
     }
 
     /// Returns whether this member has applied its own removal.
-    pub(super) fn is_removed(&self) -> bool {
+    pub(in crate::consensus) fn is_removed(&self) -> bool {
         let is_in = |known: &Membership| known.everyone().contains(&self.config.id);
         !is_in(&self.membership()) && self.memberships().any(is_in)
     }
 
     /// Returns whether this member has applied its own removal, and the removal used joint consensus.
-    pub(super) fn has_left_a_joint_membership(&self) -> bool {
+    pub(in crate::consensus) fn has_left_a_joint_membership(&self) -> bool {
         let mut known = self.memberships();
         let last_in = known.find(|known| known.everyone().contains(&self.config.id));
         last_in.is_some_and(Membership::is_joint) && self.is_removed()
@@ -117,12 +128,12 @@ impl Member {
         self.memberships().next().expect("the initial membership always exists").clone()
     }
 
-    pub(super) fn applied(&self) -> Index {
+    pub(in crate::consensus) fn applied(&self) -> Index {
         self.state.last().map_or(0, |entry| entry.index)
     }
 
     /// Applies entries in order, skipping those that are already applied.
-    pub(super) fn apply(&mut self, entries: &[Entry]) {
+    pub(in crate::consensus) fn apply(&mut self, entries: &[Entry]) {
         for entry in entries {
             if entry.index > self.applied() {
                 assert_eq!(entry.index, self.applied() + 1, "entries must be applied without gaps");
@@ -135,7 +146,7 @@ impl Member {
     }
 
     /// Makes the oldest in-flight batch durable and returns it.
-    pub(super) fn persist(&mut self) -> Option<AppendBatch> {
+    pub(in crate::consensus) fn persist(&mut self) -> Option<AppendBatch> {
         let batch = self.writing.pop_front()?;
         self.disk.write(batch.clone());
         self.core.persisted(batch.token);
@@ -143,32 +154,33 @@ impl Member {
     }
 
     /// Simulates a power loss: discards all state that is not durable.
-    pub(super) fn crash(&mut self) {
+    pub(in crate::consensus) fn crash(&mut self) {
         self.is_up = false;
         self.writing.clear();
         self.state.truncate(self.flushed);
     }
 
-    pub(super) fn restart(&mut self) {
+    pub(in crate::consensus) fn restart(&mut self) {
         self.is_up = true;
         self.disk.snapshot.membership = self.membership();
         let stored = stored(&self.disk, &self.state);
         // `settle` may have discarded the log. Persist that before the core starts.
         self.disk.snapshot = stored.snapshot.clone();
         self.disk.entries.clone_from(&stored.entries);
+        announce_start(self.config.id);
         self.core = Core::new(self.config.clone(), stored);
         self.announce_kinds();
     }
 
     /// Restarts the member in `term` with the given log entries, none of them committed.
-    pub(super) fn boot_with(&mut self, entries: Vec<Entry>, term: Term) {
+    pub(in crate::consensus) fn boot_with(&mut self, entries: Vec<Entry>, term: Term) {
         self.disk.entries = entries;
         self.disk.hard_state.term = term;
         self.restart();
     }
 
     /// Makes the state machine durable and compacts the log up to `index`.
-    pub(super) fn compact(&mut self, index: Index) {
+    pub(in crate::consensus) fn compact(&mut self, index: Index) {
         self.flushed = self.state.len();
         self.core.compact(index);
         let start = self.core.first_index() - 1;
@@ -181,7 +193,7 @@ impl Member {
     }
 
     /// Returns the snapshot message and data that this member would send to `to`.
-    pub(super) fn snapshot_for(&self, to: NodeId) -> (Message, Vec<Entry>) {
+    pub(in crate::consensus) fn snapshot_for(&self, to: NodeId) -> (Message, Vec<Entry>) {
         let last = self.state.last().expect("a member with a compacted log has applied entries");
         let membership = self.membership();
         let mark = SnapshotMark { index: last.index, term: last.term, membership };
@@ -191,7 +203,7 @@ impl Member {
     }
 
     /// Installs a snapshot durably, unless the local state is newer, and then steps the snapshot message.
-    pub(super) fn install(&mut self, message: Message, state: Vec<Entry>) {
+    pub(in crate::consensus) fn install(&mut self, message: Message, state: Vec<Entry>) {
         if state.len() > self.state.len() {
             self.state = state;
             self.flushed = self.state.len();
@@ -200,7 +212,7 @@ impl Member {
     }
 
     /// Returns whether the entry is durable on this member, in either the log or the state machine.
-    pub(super) fn holds_durably(&self, index: Index, term: Term) -> bool {
+    pub(in crate::consensus) fn holds_durably(&self, index: Index, term: Term) -> bool {
         let in_state = |entry: &&Entry| entry.index == index;
         let state = self.state[..self.flushed].iter().find(in_state).map(|entry| entry.term);
         self.disk.term_at(index).or(state) == Some(term)

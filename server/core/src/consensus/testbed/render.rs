@@ -6,7 +6,7 @@ use crate::consensus::{
 };
 
 /// Formats an entry as `4@2 b`: index, term and command (`-` for a no-op).
-pub(super) fn entry(entry: &Entry) -> String {
+pub(in crate::consensus) fn entry(entry: &Entry) -> String {
     let payload = match &entry.payload {
         Payload::Empty => "-".into(),
         Payload::Command(command) => String::from_utf8_lossy(command),
@@ -21,7 +21,7 @@ pub(super) fn entry(entry: &Entry) -> String {
 }
 
 /// Formats a list of entries as `[4@2 b, 5@2 c]`.
-pub(super) fn entries(entries: &[Entry]) -> String {
+pub(in crate::consensus) fn entries(entries: &[Entry]) -> String {
     format!("[{}]", entries.iter().map(entry).collect::<Vec<_>>().join(", "))
 }
 
@@ -41,7 +41,7 @@ fn answer(granted: bool) -> &'static str {
 }
 
 /// Formats a message as `n1 → n2 Heartbeat@1 commit=3`, where `@1` is the term.
-pub(super) fn message(message: &Message) -> String {
+pub(in crate::consensus) fn message(message: &Message) -> String {
     let Message { from, to, term, body } = message;
     let (name, details) = match body {
         MessageBody::PreVote { last_index, last_term } => {
@@ -88,13 +88,13 @@ pub(super) fn message(message: &Message) -> String {
 }
 
 /// Formats a packet, and marks it with `✗` if it is dropped.
-pub(super) fn packet(packet: &Packet, arrives: bool) -> String {
+pub(in crate::consensus) fn packet(packet: &Packet, arrives: bool) -> String {
     let text = message(&packet.message);
     if arrives { text } else { format!("{text} ✗") }
 }
 
 /// Formats a storage batch as `#2 term=1 vote=1 commit=0 [1@1 -]`: token, hard state and entries.
-pub(super) fn batch(batch: &AppendBatch) -> String {
+pub(in crate::consensus) fn batch(batch: &AppendBatch) -> String {
     let mut parts = vec![format!("#{}", batch.token.0)];
     if let Some(state) = batch.hard_state {
         parts.push(format!("term={} vote={} commit={}", state.term, state.vote, state.commit));
@@ -109,7 +109,7 @@ pub(super) fn batch(batch: &AppendBatch) -> String {
 }
 
 /// Returns the role's name in lower case.
-pub(super) fn role(role: Role) -> &'static str {
+pub(in crate::consensus) fn role(role: Role) -> &'static str {
     match role {
         Role::Follower => "follower",
         Role::PreCandidate => "pre-candidate",

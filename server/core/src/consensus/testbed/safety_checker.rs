@@ -6,11 +6,13 @@ use bytes::Bytes;
 
 use super::member::Member;
 use super::render;
-use crate::consensus::{Entry, Index, Membership, NodeId, Role, SafetyViolation, Term};
+use crate::consensus::{
+    Entry, Index, Membership, Message, MessageBody, NodeId, Role, SafetyViolation, Term,
+};
 
 /// The history observed so far, against which each new cluster state is checked.
 #[derive(Clone, Debug, Default)]
-pub(super) struct SafetyChecker {
+pub(in crate::consensus) struct SafetyChecker {
     /// The leader of each term.
     leaders: BTreeMap<Term, NodeId>,
     /// For each committed index: the entry's term, and the term in which it was committed.
@@ -22,9 +24,9 @@ pub(super) struct SafetyChecker {
     /// The membership in effect on each member at the previous check.
     memberships: BTreeMap<NodeId, Membership>,
     /// Members that stopped because their core reported a safety violation.
-    pub(super) broken: Vec<(NodeId, SafetyViolation)>,
+    pub(in crate::consensus) broken: Vec<(NodeId, SafetyViolation)>,
     /// Number of confirmed reads.
-    pub(super) confirmed: usize,
+    pub(in crate::consensus) confirmed: usize,
 }
 
 /// Returns whether `is` holds for a quorum. Independent of the core's quorum code, so that it can detect bugs there.
@@ -35,14 +37,20 @@ fn is_quorum(members: &Membership, is: impl Fn(NodeId) -> bool) -> bool {
 
 impl SafetyChecker {
     /// Checks all running members. Call it after every event.
-    pub(super) fn watch<'a>(&mut self, members: impl Iterator<Item = &'a Member> + Clone) {
+    pub(in crate::consensus) fn watch<'a>(
+        &mut self,
+        members: impl Iterator<Item = &'a Member> + Clone,
+    ) {
         assert_eq!(self.broken, [], "a member reported a safety violation");
         for member in members.clone().filter(|member| member.is_up) {
             self.watch_leadership(member);
         }
         for member in members.clone().filter(|member| member.is_up) {
             self.watch_commit(member, members.clone());
-            self.memberships.insert(member.config.id, member.core.membership().clone());
+            let membership = member.core.membership();
+            if self.memberships.get(&member.config.id) != Some(membership) {
+                self.memberships.insert(member.config.id, membership.clone());
+            }
         }
     }
 
@@ -79,6 +87,14 @@ impl SafetyChecker {
         let before = self.memberships.get(&id).unwrap_or(now);
         // The new majority alone suffices once the log has the entry that leaves joint consensus.
         let exit = member.core.log.last_membership().filter(|_| now.is_joint()).unwrap_or(now);
+        if status.role == Role::Leader && status.commit > seen {
+            assert!(
+                member.core.term_at(status.commit) == Some(status.term),
+                "n{id} commits entry {} by counting replicas, although it is not of its term {}",
+                status.commit,
+                status.term
+            );
+        }
         let from = member.core.first_index().max(1);
         for index in from..=status.commit {
             let term = member.core.term_at(index).expect("a committed entry is in the log");
@@ -100,28 +116,44 @@ impl SafetyChecker {
         }
     }
 
+    /// Checks that a member's disk holds a vote before the candidate can count it.
+    pub(super) fn sent(member: &Member, message: &Message) {
+        let Message { from, to, term, body } = message;
+        let stored = member.disk.hard_state;
+        assert!(
+            *body != (MessageBody::VoteResponse { granted: true })
+                || stored.term > *term
+                || (stored.term, stored.vote) == (*term, *to),
+            "n{from} grants n{to} its vote in term {term}, but its disk has {stored:?}"
+        );
+    }
+
     /// Checks State Machine Safety: all members apply the same entry at each index.
-    pub(super) fn applied(&mut self, id: NodeId, entries: &[Entry]) {
+    pub(in crate::consensus) fn applied(&mut self, id: NodeId, entries: &[Entry]) {
         for entry in entries {
             let known = self.applied.entry(entry.index).or_insert_with(|| entry.clone());
-            let (ours, theirs) = (render::entry(entry), render::entry(known));
-            assert_eq!(ours, theirs, "n{id} applied a different entry than other members");
+            assert!(
+                entry == known,
+                "n{id} applied {}, and other members {}",
+                render::entry(entry),
+                render::entry(known)
+            );
         }
     }
 
     /// Returns the recorded leaders, commits and reads, which the model checker includes when it compares states.
     #[cfg(feature = "stateright")]
-    pub(super) fn history(&self) -> impl std::hash::Hash + PartialEq + '_ {
+    pub(in crate::consensus) fn history(&self) -> impl std::hash::Hash + PartialEq + '_ {
         (&self.leaders, &self.committed, &self.reads)
     }
 
-    pub(super) fn read_requested(&mut self, context: Bytes, committed: Index) {
+    pub(in crate::consensus) fn read_requested(&mut self, context: Bytes, committed: Index) {
         let before = self.reads.insert(context, committed);
         assert!(before.is_none(), "a read context must not be reused");
     }
 
     /// Checks that a confirmed read index covers every entry that was committed when the read was requested.
-    pub(super) fn read_confirmed(&mut self, context: &Bytes, index: Index) {
+    pub(in crate::consensus) fn read_confirmed(&mut self, context: &Bytes, index: Index) {
         let committed = self.reads.remove(context).expect("a confirmed read is pending");
         assert!(
             committed <= index,
@@ -131,7 +163,7 @@ impl SafetyChecker {
     }
 
     /// Checks Log Matching: logs that share an entry's index and term are identical up to that entry.
-    pub(super) fn match_logs<'a>(members: impl Iterator<Item = &'a Member> + Clone) {
+    pub(in crate::consensus) fn match_logs<'a>(members: impl Iterator<Item = &'a Member> + Clone) {
         for a in members.clone() {
             for b in members.clone().filter(|b| b.config.id > a.config.id) {
                 let low = a.core.first_index().max(b.core.first_index());

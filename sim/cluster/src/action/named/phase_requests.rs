@@ -1,8 +1,8 @@
-//! Requests a recovery drill, the tests of the epilogue, or the traffic of Kubernetes. The action's span is only the
-//! request; a phase or a workload serves it.
+//! Requests something that follows the traffic, such as a drill, or the traffic of Kubernetes. The action's span is only
+//! the request; a phase or a workload serves it.
 
 use mettle_kinds::kubernetes::KUBERNETES;
-use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL};
+use mettle_kinds::released::{EARLY_END, EPILOGUE, RAFT_CORE, RECOVERY_DRILL};
 use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
 
@@ -11,6 +11,8 @@ use crate::context::RunContext;
 
 register!(RECOVERY_DRILL => request);
 register!(EPILOGUE => request);
+register!(EARLY_END => request);
+register!(RAFT_CORE => request);
 register!(KUBERNETES => request);
 
 fn request(_: &RunContext, _: &PlannedAction, _: &[Member]) -> impl Future<Output = ()> {

@@ -40,7 +40,7 @@ struct Follower {
     is_idle: bool,
     /// The tick of this term at which the follower's last message arrived.
     last_seen_tick: Option<u64>,
-    /// The first tick of this term at which it was a voter.
+    /// The first tick of this term at which it was a voter, or 0 if it was one in the election.
     voter_since_tick: Option<u64>,
 }
 
@@ -69,7 +69,7 @@ impl LeaderChecks {
         // The silence of a voter that was added in this term counts from then.
         let is_new = |id| {
             let since = self.follower(id).voter_since_tick.unwrap_or(0);
-            since > 1 && self.ticks - since < u64::from(own.election_ticks)
+            since > 0 && self.ticks - since < u64::from(own.election_ticks)
         };
         let responsive = own
             .voters
@@ -98,6 +98,12 @@ impl LeaderChecks {
 
     pub(super) fn receive(&mut self, own: &RaftState<'_>, incoming: MessageSummary) {
         self.enter(own.term);
+        if own.leader != own.id {
+            // These are the voters that elect it.
+            for id in own.voters {
+                self.followers.entry(*id).or_default().voter_since_tick = Some(0);
+            }
+        }
         if incoming.term != own.term || own.leader != own.id {
             return;
         }

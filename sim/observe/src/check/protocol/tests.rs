@@ -92,7 +92,9 @@ fn a_leader_tracks_responsive_followers() {
     let chooses = || vec![RaftEvent::Chooses(LEADS, 3)];
     assert_eq!(broken(&[answer(), ticks(2), chooses()]), None);
     assert_eq!(broken(&[chooses()]), Some(checks::TRANSFEREE_ALIVE));
-    assert_eq!(broken(&[answer(), ticks(3)]), Some(checks::CHECK_QUORUM));
+    let elected =
+        vec![RaftEvent::Hears(RaftState { leader: 0, ..LEADS }, message(3, 5, VoteGranted))];
+    assert_eq!(broken(&[elected, answer(), ticks(3)]), Some(checks::CHECK_QUORUM));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use mettle_kinds::released::EPILOGUE;
+use mettle_kinds::released::shapes_the_end;
 use mettle_scenarios::Plan;
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::fault::{Group, Link, Target, Trigger};
@@ -15,7 +15,7 @@ use crate::planner::directed_tests;
 /// Returns the ids of a plan's faults and directed tests. The action `epilogue` is neither: it only selects tests.
 pub fn fault_ids(plan: &Plan) -> Vec<u32> {
     let tests = directed_tests(plan).into_iter().map(DirectedTest::id);
-    let faults = plan.faults.iter().filter(|it| it.fault.word() != EPILOGUE.name);
+    let faults = plan.faults.iter().filter(|it| !shapes_the_end(it.fault.word()));
     faults.map(|fault| fault.id).chain(tests).collect()
 }
 

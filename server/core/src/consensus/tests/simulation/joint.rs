@@ -3,16 +3,13 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use proptest::prelude::*;
 use proptest::test_runner::{Config, TestRunner};
 
 use super::{Event, Run, Scenario, event};
+use crate::consensus::testbed::run::MEMBERS;
 use crate::consensus::tests::cluster::Setup;
-use crate::consensus::{Membership, NodeId, Role, Term};
-
-/// Total number of members: initial members plus spares.
-const MEMBERS: u64 = 7;
+use crate::consensus::{NodeId, Role, Term};
 
 /// A joint consensus situation that at least one run must cover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,51 +23,6 @@ enum Coverage {
 }
 
 impl Run {
-    /// Makes the leader propose a membership that changes at least two voters. The bits of `pick` select the members.
-    pub(super) fn replace(&mut self, pick: usize) {
-        let Some(leader) = self.cluster.leader() else { return };
-        let member = &self.cluster.members[&leader];
-        if !member.core.may_change_membership() {
-            return;
-        }
-        let now = member.core.membership();
-        // Count initial members explicitly: a leader that joined later may not know of one removed earlier.
-        let was_in = |id: &NodeId| {
-            *id <= self.initial_members
-                || member.memberships().any(|known| known.everyone().contains(id))
-        };
-        let eligible = (1..=self.members).filter(|id| now.everyone().contains(id) || !was_in(id));
-        let (voters, rest): (Vec<_>, Vec<_>) = eligible.partition(|id| pick >> id & 1 == 1);
-        let is_learner = |id: &NodeId| pick >> (MEMBERS + 2 * id) & 3 == 3;
-        let learners = rest.into_iter().filter(is_learner).collect();
-        let wanted = Membership { voters, outgoing: Vec::new(), learners };
-        if wanted.voters.is_empty() || now.voter_difference(&wanted) < 2 {
-            return;
-        }
-        self.cluster.log_event(format!("n{leader} proposes {wanted:?}"));
-        let command = Bytes::from_static(b"replace");
-        self.cluster
-            .core(leader)
-            .propose_membership(wanted, command)
-            .expect("the leader accepts a change");
-    }
-
-    /// Lets every member act once and delivers the resulting messages, which advances a change by only one step.
-    pub(super) fn round(&mut self, compacts: bool) {
-        for id in self.cluster.ids() {
-            self.cluster.ready(id);
-            while self.cluster.persist(id) {}
-            self.cluster.ready(id);
-            let member = self.cluster.member(id);
-            if compacts && member.is_up {
-                member.compact(member.applied());
-            }
-        }
-        for packet in std::mem::take(&mut self.cluster.wire) {
-            self.cluster.deliver(packet);
-        }
-    }
-
     /// Returns the joint consensus situations present after an event. `led` holds the terms already seen with a leader.
     fn covered_situations(
         &self,
