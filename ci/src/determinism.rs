@@ -8,7 +8,7 @@ use serde_json::Value;
 use crate::cargo::{output, run, target};
 
 /// The directories of the scenarios that must pass.
-const SHIPPED: [&str; 6] = ["smoke", "traffic", "faults", "crashes", "swarm", "planted"];
+const SHIPPED: [&str; 7] = ["smoke", "traffic", "faults", "crashes", "swarm", "search", "planted"];
 
 /// Runs every shipped scenario twice, in processes with different environments, and compares the runs.
 pub(crate) fn same(root: &Path) -> bool {

@@ -32,7 +32,7 @@ const AFTER_HELP: &str = "\
 Exit codes: 0 pass, 1 guarantee violated, 2 no convergence, 3 unknown, 4 usage or harness error
 
   cargo sim run faults/standard --seed 1                    run once and write a report
-  cargo sim sweep swarm --seeds 1..100                      run many seeds
+  cargo sim sweep --fresh --hours 0.2                       search for bugs
   cargo sim run planted/ack-before-durable --plant R2       enable a bug to see a failure";
 
 /// Runs clusters in a deterministic simulation and checks the histories that their clients record.

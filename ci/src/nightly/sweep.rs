@@ -54,7 +54,7 @@ pub(super) fn sweep(
     let mut command = sweeper.command(root);
     match &nightly.server {
         Some(server) => command.args(["sweep", "etcd/swarm", "--server", server]),
-        None => command.args(["sweep", "scenarios/swarm"]),
+        None => command.arg("sweep"),
     };
     command.args(["--fresh", "--seed-base", &nightly.seed_base, "--hours", &hours.to_string()]);
     command.args(["--max-failures", FAILURES_MAX, "--same", "5%", "--shrink", "--json"]);

@@ -3,6 +3,7 @@
 mod coverage;
 mod hashes;
 mod input;
+mod portfolio;
 mod review;
 mod run_result;
 
@@ -43,12 +44,24 @@ pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessErr
     let flags = &args.flags;
     let console = Console::new(flags.output.json);
     warn_of_retired(args.plant.iter().map(|plant| plant.bug));
-    let inputs = input::inputs(&args.scenarios, program)?;
+    let (inputs, weights): (Vec<_>, Vec<_>) = if args.scenarios.is_empty() {
+        let portfolio = if args.portfolio.is_none() && program.executables.is_some() {
+            Err("the built-in portfolio tests the built-in server\n  remedy: name a scenario, such as etcd/swarm".to_owned())
+        } else {
+            portfolio::load(args.portfolio.as_deref(), program)
+        };
+        match portfolio {
+            Ok(parts) => parts.into_iter().map(|(input, weight)| (input, Some(weight))).unzip(),
+            Err(error) => return show(Err(error), console),
+        }
+    } else {
+        input::inputs(&args.scenarios, program)?.into_iter().map(|input| (input, None)).unzip()
+    };
     let shrinks = flags.shrink_for.map_or(flags.shrink, |limit| !limit.is_zero());
-    let listed = |input: &SweepInput| Input { name: input.name.clone(), weight: None };
+    let listed = |(input, weight): (&SweepInput, _)| Input { name: input.name.clone(), weight };
     let driver = Driver {
         flags,
-        inputs: inputs.iter().map(listed).collect(),
+        inputs: inputs.iter().zip(weights).map(listed).collect(),
         first_seed: None,
         is_ordered: false,
         is_one_seed_at_a_time: false,
