@@ -1,6 +1,6 @@
 //! Sweeps the swarm scenarios with new seeds, and saves the plans of failing runs.
 //!
-//! `.ci/run` does not use this module: it gates changes on fixed seeds only, so that its result is reproducible.
+//! `.ci/run` does not use this module: its seeds follow from the source, so that its result is reproducible.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::Path;

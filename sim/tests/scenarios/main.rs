@@ -13,13 +13,13 @@ mod any_rpc;
 mod builds;
 mod commands;
 mod executables;
+mod fuzz;
 mod guide;
 mod keys;
 mod known;
 mod manual;
 mod recorded_workload;
 mod regions;
-mod sample;
 mod saved_plans;
 mod session;
 mod shrunk;
@@ -44,10 +44,10 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let slow = [scenarios(), planted(), searches()].into_iter().flatten().map(Test::slow);
-    mettle_testing::run(sample::tests().into_iter().chain(fast()).chain(slow).collect())
+    mettle_testing::run(fuzz::tests().into_iter().chain(fast()).chain(slow).collect())
 }
 
-/// Returns the tests that every `cargo test` runs in addition to the scenario sample.
+/// Returns the tests that every `cargo test` runs in addition to its search.
 fn fast() -> Vec<Test> {
     let mut tests = vec![
         Test::new("build::has planted bugs", simulator::has_planted_bugs),
