@@ -20,6 +20,10 @@ const STEP_NS: u64 = SECOND / 8;
 const EVENTS: [(&str, Group); 3] =
     [("compact", Group::Struck), ("defragment", Group::Struck), ("move_leader", Group::Leader)];
 
+/// These leave a member so far behind that it needs a snapshot.
+const SNAPSHOT_CAUSES: [(&str, Group); 2] =
+    [("isolate", Group::Struck), ("write_burst", Group::Leader)];
+
 impl Swarm {
     /// Draws the `hold_window` faults of a seed with held states: one for each conflict that its workloads allow.
     /// They follow each other from `from_ns`.
@@ -37,6 +41,10 @@ impl Swarm {
             return Vec::new();
         }
         let has_proxy = traffic.access && traffic.calls.proxy_permille > 0;
+        // It takes several election timeouts.
+        let draws_snapshot = members >= 3
+            && SNAPSHOT_CAUSES.iter().all(|cause| allows(cause.0))
+            && sources.source("swarm window snapshot", 0).between(0, 2) == 0;
         let conflicts = [
             ("keys", true),
             ("keys", true),
@@ -46,6 +54,10 @@ impl Swarm {
             ("lock", traffic.access),
             ("proxy", has_proxy),
             ("proxy", has_proxy),
+            ("compaction", true),
+            ("compaction", true),
+            ("cancellation", true),
+            ("snapshot", draws_snapshot),
         ];
         let (mut rules, mut at_ns) = (Vec::new(), from_ns);
         for (ordinal, (conflict, _)) in (FIRST_ORDINAL..).zip(conflicts).filter(|it| it.1.1) {
@@ -58,24 +70,36 @@ impl Swarm {
                 Some(FaultRule { target: Target::Group(target), ..rule })
             };
             let (lasts_ns, gap_ns) = match conflict {
-                "keys" => (2 * step_ns, step_ns),
+                "keys" | "compaction" | "cancellation" => (2 * step_ns, step_ns),
                 "expiry" => {
                     // The lease is granted this much earlier.
                     let ttl_ns = (3 * setup.election_ns / 2).next_multiple_of(compression * SECOND);
                     at_ns = at_ns.max(from_ns + ttl_ns);
                     (scan_ns + step_ns, step_ns)
                 }
+                "snapshot" => (4 * setup.election_ns, 4 * setup.election_ns),
                 // These take several calls, and must not revoke what the next one has prepared.
                 _ => (4 * step_ns, 4 * step_ns),
             };
+            let target = if conflict == "snapshot" { Group::Follower } else { Group::Any };
             let name = format!("window-{}", ordinal - FIRST_ORDINAL);
-            rules.extend(drawn(HOLD_WINDOW.name, Group::Any).map(|it| FaultRule {
+            rules.extend(drawn(HOLD_WINDOW.name, target).map(|it| FaultRule {
                 fault,
                 name: Some(name.clone()),
                 at: Draw::exactly(at_ns),
                 after: None,
                 lasts: Draw::exactly(lasts_ns),
                 ..it
+            }));
+            let causes = SNAPSHOT_CAUSES.iter().filter(|_| conflict == "snapshot");
+            rules.extend(causes.filter_map(|&(word, group)| drawn(word, group)).map(|cause| {
+                FaultRule {
+                    at: Draw::exactly(at_ns - compression),
+                    after: Some(Trigger::Fault(name.clone())),
+                    delay: Draw::exactly(step_ns / 2),
+                    lasts: Draw::exactly(2 * setup.election_ns),
+                    ..cause
+                }
             }));
             let event = EVENTS.get(random.between(0, 4 * EVENTS.len() as u64 - 1) as usize);
             let event = event.filter(|it| allows(it.0)).and_then(|&(word, it)| drawn(word, it));

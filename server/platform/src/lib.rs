@@ -204,8 +204,11 @@ async fn run_for_value<T: Send + 'static>(
     run: impl FnOnce(Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>,
 ) -> T {
     let (tx, rx) = oneshot::channel();
+    window("window before write job").await;
     run(Box::new(move || drop(tx.send(work())))).await;
-    value(rx).await
+    let value = value(rx).await;
+    window("window after write job").await;
+    value
 }
 
 /// Runs read-only `work` through [`Disk::read`] and returns its value. The work is skipped if the caller has dropped
@@ -220,8 +223,26 @@ pub async fn reading<T: Send + 'static>(
             drop(tx.send(work()));
         }
     };
+    window("window before read job").await;
     disk.read(Box::new(work)).await;
-    value(rx).await
+    let value = value(rx).await;
+    window("window after read job").await;
+    value
+}
+
+/// Lets the simulator hold the task here. Whatever it planned or read may be out of date once a job has had its turn.
+#[cfg_attr(
+    not(madsim),
+    allow(clippy::unused_async, unused_variables, reason = "only the simulator waits")
+)]
+async fn window(probe: &'static str) {
+    #[cfg(madsim)]
+    {
+        hook::reached(probe);
+        if let Some(released) = hook::held(probe) {
+            released.await;
+        }
+    }
 }
 
 async fn value<T>(done: oneshot::Receiver<T>) -> T {

@@ -31,6 +31,10 @@ impl Window {
     }
 }
 
+/// The conflicts of the windows around every job of a storage thread.
+#[doc(hidden)]
+pub const STORAGE_CONFLICTS: [&str; 3] = ["compaction", "cancellation", "snapshot"];
+
 macro_rules! windows {
     ($($name:literal, $probe:literal, $conflicts:expr, $about:literal;)*) => {
         /// All windows.
@@ -64,11 +68,21 @@ windows! {
         "The leader's expiry or checkpoint of a lease is on its way to the log.";
     "after_proxy_check", "window after proxy check", ["proxy"],
         "A member has allowed a read from the proxy's cache.";
+    "before_read_job", "window before read job", STORAGE_CONFLICTS,
+        "Any task is about to hand a read to a storage thread.";
+    "after_read_job", "window after read job", STORAGE_CONFLICTS,
+        "A storage thread has finished a read.";
+    "before_write_job", "window before write job", STORAGE_CONFLICTS,
+        "Any task is about to hand other work to a storage thread: to apply, flush, compact or install.";
+    "after_write_job", "window after write job", STORAGE_CONFLICTS,
+        "A storage thread has finished such work.";
 }
 
 /// The key `conflict`.
-pub const CONFLICT: Parameter =
-    Parameter::choice("conflict", &["keys", "expiry", "policy", "lock", "proxy"]);
+pub const CONFLICT: Parameter = Parameter::choice(
+    "conflict",
+    &["keys", "expiry", "policy", "lock", "proxy", "compaction", "cancellation", "snapshot"],
+);
 
 /// `hold_window`.
 pub static HOLD_WINDOW: Declaration = Declaration {
@@ -76,7 +90,9 @@ pub static HOLD_WINDOW: Declaration = Declaration {
     family: Family::Client,
     about: "Sends requests into a [`window`](#windows) of the server, and holds them there until a conflicting request \
             has completed. `conflict` is `keys` (a write, or a lease's revocation), `expiry` (a renewal), `policy` (a \
-            revocation of access), `lock` (the end of a turn) or `proxy` (`policy` through the proxy).",
+            revocation of access), `lock` (the end of a turn), `proxy` (`policy` through the proxy), `compaction` (of the \
+            history that is being read), `cancellation` (the clients give up) or `snapshot` (the member installs one, \
+            which other faults must bring about).",
     effect: "a task was in the window during the conflicting request",
     parameters: &[WINDOW, CONFLICT],
     duration_ns: Some(1_000_000_000..=3_000_000_000),

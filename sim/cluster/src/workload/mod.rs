@@ -42,6 +42,8 @@ mod schedule;
 mod slow_readers;
 #[cfg(madsim)]
 mod status_queries;
+#[cfg(madsim)]
+mod storage_races;
 mod watchers;
 
 use mettle_platform::BoxFuture;
@@ -76,6 +78,8 @@ const ALL: &[Workload] = &[
     request_sizes::WORKLOAD,
     #[cfg(madsim)]
     key_races::WORKLOAD,
+    #[cfg(madsim)]
+    storage_races::WORKLOAD,
     kubernetes::WORKLOAD,
     #[cfg(madsim)]
     rpc::WORKLOAD,
