@@ -50,7 +50,7 @@ impl Startup {
                 self.exit(Exit::Wiped(peer, self.peers.responses[&peer].status().life));
             }
             Verdict::Removed(by) if !self.flags.joins => self.exit(Exit::Removed(by)),
-            Verdict::Removed(_) => self.look_up_again(),
+            Verdict::Removed(by) => self.look_up_again(by),
             // Do not warn at once: initial members rarely all start at the same time.
             Verdict::Wait if self.peers.waited < 2 * RETRY_DELAY => self.retry(),
             Verdict::Wait if self.flags.joins => self.wait(Wait::Joining { silent: self.silent() }),

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use mettle_core::command::MemberRecord;
+use mettle_core::consensus::types::NodeId;
 use mettle_core::identity::Identity;
 use mettle_core::node::wait_reasons::Wait;
 use mettle_core::peer::Roster;
@@ -143,8 +144,13 @@ impl Startup {
         self.survey();
     }
 
-    /// A lagging peer may have supplied the id of a removed predecessor at the same URL.
-    pub(super) fn look_up_again(&mut self) {
+    /// A lagging peer may have supplied the id of a removed predecessor at the same URL. Or a restore has given that id
+    /// out again, and `by` is left over from before.
+    pub(super) fn look_up_again(&mut self, by: NodeId) {
+        tracing::warn!(
+            "member {by:x} reports that this member's id was removed: looking it up again. If this repeats and that \
+             member is left over from before a restore, stop it"
+        );
         self.erase();
         self.peers.reset();
         self.peers.source = Some(true);

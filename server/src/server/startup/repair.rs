@@ -106,9 +106,14 @@ impl Startup {
 
     /// Returns whether no peer will ever supply the state.
     fn is_on_its_own(&self) -> bool {
-        let has_listened = self.listed_in_file().is_some()
-            || self.peers.waited >= CALLER_TIMEOUTS * self.flags.election_timeout;
-        self.is_forcing() || has_listened && self.members.len() == 1 && self.sources().is_empty()
+        self.is_forcing()
+            || self.has_listened() && self.members.len() == 1 && self.sources().is_empty()
+    }
+
+    /// Returns whether the member knows its peers, or they have had the time to dial it.
+    fn has_listened(&self) -> bool {
+        !self.has_lost_its_list()
+            || self.peers.waited >= CALLER_TIMEOUTS * self.flags.election_timeout
     }
 
     pub(super) fn repair_state(&mut self) {
@@ -162,10 +167,11 @@ impl Startup {
             _ if self.contents.is_sound => Wait::OldCopy { silent },
             _ => Wait::Log { silent },
         };
-        let has_asked_all = self.listed_responses().count() + 1 >= self.members.len();
+        let has_asked_all = self.listed_responses().count() + 1 >= self.members.len()
+            && (self.members.len() > 1 || self.has_listened());
         match self.removed_by() {
-            Some(_) if self.record.phase == Phase::Wiped && self.flags.joins => {
-                self.look_up_again();
+            Some(by) if self.record.phase == Phase::Wiped && self.flags.joins => {
+                self.look_up_again(by);
             }
             Some(by) => self.exit(Exit::Removed(by)),
             None if self.is_served() => self.rejoin(reason),

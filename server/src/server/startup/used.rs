@@ -145,7 +145,8 @@ impl Startup {
                 self.peers.rosters().filter(|(reply, roster)| is_sure(roster.cluster_id, reply));
             return sure.find_map(|(_, roster)| self.place_in(roster));
         }
-        let own = owner_of(&self.members, urls).filter(|_| self.confirmed_by_file().is_none());
+        let own = owner_of(&self.members, urls)
+            .filter(|_| self.confirmed_by_file().is_none() && !self.has_lost_its_list());
         let owner = match self.newest_list() {
             // The directory may predate the addition of the URLs' owner.
             Some(newest) if newest.iter().any(|it| it.id == self.id()) => {
@@ -155,6 +156,14 @@ impl Startup {
         };
         let owner = if planted!("reused_peer_url_rejected") { own.or(owner) } else { owner };
         owner.filter(|owner| *owner != self.id()).map(|owner| self.peer(owner))
+    }
+
+    /// Returns whether only the initial members are left in the files. They may all have moved or gone.
+    pub(super) fn has_lost_its_list(&self) -> bool {
+        !self.contents.is_sound
+            && self.contents.data.members.is_empty()
+            && self.listed_in_file().is_none()
+            && self.members == self.record.founders
     }
 
     /// Returns the newest list that overrules the local one. Only an intact WAL shows whether a leaderless peer lags.

@@ -241,6 +241,7 @@ impl Drill {
     /// Records that a member applies the flag.
     fn leave_only(&mut self, member: Member) {
         self.begin_epoch();
+        self.has_removed_an_id = true;
         let was_alone = self.situation.voters() == 1;
         for (other, node) in &mut self.situation.nodes {
             let left_out = if was_alone && node.is_voter {

@@ -79,6 +79,7 @@ impl Drill {
         if self.change(member, Change::Remove, row).await? {
             let node = self.node(member);
             (node.directory, node.is_voter) = (Directory::Removed, false);
+            self.has_removed_an_id = true;
         }
         Ok(())
     }

@@ -97,6 +97,8 @@ struct Drill {
     steps: Vec<String>,
     transcript: Writer,
     is_cancelled: Rc<Cell<bool>>,
+    /// Whether a member has been removed or forced out. A restore can give its id out again.
+    has_removed_an_id: bool,
     is_over: bool,
 }
 
@@ -192,6 +194,7 @@ impl Drill {
             steps: Vec::new(),
             transcript: run.transcript(),
             is_cancelled: Rc::default(),
+            has_removed_an_id: false,
             is_over: false,
         }
     }

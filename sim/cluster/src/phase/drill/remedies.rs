@@ -243,6 +243,10 @@ impl Drill {
     /// Puts a machine with an empty directory back into the cluster that serves.
     async fn add_unless_listed(&mut self, member: Member, was: Node) -> Outcome {
         if !matches!(was.directory, Directory::Removed | Directory::RemovedOnlyVoter) {
+            // A leftover member may take the restored id for one that it removed. The new member's log says to stop it.
+            if self.has_removed_an_id && self.serving_history() > Some(0) {
+                self.stop(&self.situation.select(|node| node.history == 0)).await;
+            }
             // The member is still listed, so it counts towards the quorum.
             self.provision(member, Node::stopped(was.role, was.is_voter, Directory::Wiped));
             self.node(member).history = self.serving_history().unwrap_or(0);
