@@ -33,32 +33,14 @@ impl Swarm {
         from_ns: u64,
         sources: &impl Sources,
     ) -> Vec<FaultRule> {
-        let Setup { members, traffic, compression, .. } = setup;
+        let Setup { members, compression, .. } = setup;
         // A short run shortens neither round trips nor leases.
         let (step_ns, scan_ns) = (compression * STEP_NS, compression * LEASE_SCAN_NS);
         let allows = |word: &str| !self.without.iter().any(|it| it == word);
         if !self.adds(Feature::HeldStates, sources) || !allows(HOLD_WINDOW.name) {
             return Vec::new();
         }
-        let has_proxy = traffic.access && traffic.calls.proxy_permille > 0;
-        // It takes several election timeouts.
-        let draws_snapshot = members >= 3
-            && SNAPSHOT_CAUSES.iter().all(|cause| allows(cause.0))
-            && sources.source("swarm window snapshot", 0).between(0, 2) == 0;
-        let conflicts = [
-            ("keys", true),
-            ("keys", true),
-            ("expiry", true),
-            // By now the users have been added.
-            ("policy", traffic.access),
-            ("lock", traffic.access),
-            ("proxy", has_proxy),
-            ("proxy", has_proxy),
-            ("compaction", true),
-            ("compaction", true),
-            ("cancellation", true),
-            ("snapshot", draws_snapshot),
-        ];
+        let conflicts = conflicts(setup, allows, sources);
         let (mut rules, mut at_ns) = (Vec::new(), from_ns);
         for (ordinal, (conflict, _)) in (FIRST_ORDINAL..).zip(conflicts).filter(|it| it.1.1) {
             let mut random = sources.source("swarm window", ordinal);
@@ -113,6 +95,34 @@ impl Swarm {
         }
         rules
     }
+}
+
+/// Lists the conflicts in order, each with whether this seed has it.
+fn conflicts(
+    setup: Setup<'_>,
+    allows: impl Fn(&str) -> bool,
+    sources: &impl Sources,
+) -> [(&'static str, bool); 11] {
+    let Setup { members, traffic, .. } = setup;
+    let has_proxy = traffic.access && traffic.calls.proxy_permille > 0;
+    // It takes several election timeouts.
+    let draws_snapshot = members >= 3
+        && SNAPSHOT_CAUSES.iter().all(|cause| allows(cause.0))
+        && sources.source("swarm window snapshot", 0).between(0, 2) == 0;
+    [
+        ("keys", true),
+        ("keys", true),
+        ("expiry", true),
+        // By now the users have been added.
+        ("policy", traffic.access),
+        ("lock", traffic.access),
+        ("proxy", has_proxy),
+        ("proxy", has_proxy),
+        ("compaction", true),
+        ("compaction", true),
+        ("cancellation", true),
+        ("snapshot", draws_snapshot),
+    ]
 }
 
 /// Returns a `hold_window` with this conflict, and one of the windows that it reaches.

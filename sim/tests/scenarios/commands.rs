@@ -208,6 +208,20 @@ const SHARDS: &[Line] = &[
 
 const BOUNDS: &[Line] = &[
     Line {
+        words: "sweep search/raft-core --seeds 1..2 --plant late_response_confirms_read --nightly nights",
+        code: 1,
+        expected: &[
+            Stdout("in the Raft core alone, shrunk from"),
+            File("nights/index.html", "1 new failure, and 0 seen before"),
+        ],
+    },
+    Line {
+        words: "run search/faults --seed 1 --verbose",
+        code: 0,
+        expected: &[Stdout("the final state, because `early_end` skips")],
+    },
+    Line { words: "sweep --portfolio none --seeds 1..2", code: 4, expected: &[Stderr("none: ")] },
+    Line {
         words: "sweep smoke/basic-1 --fresh --seed-base a-commit --hours 0.0001 --jobs 1 --json",
         code: 0,
         expected: &[

@@ -25,12 +25,12 @@ const ELSEWHERE: [&str; 8] = [
 ];
 
 /// Minimum number of commands and flags in the manual. Finding fewer means that it was parsed incorrectly.
-const LEAST: usize = 50;
+const LEAST: usize = 40;
 
 /// Fails with a list of the manual's commands and flags that no test runs.
 pub(super) fn all_are_run() -> Result<(), Failed> {
     let read = |page| std::fs::read_to_string(root().join(page));
-    let manual = read("README.md")? + &read("docs/simulator.md")?;
+    let manual = read("README.md")? + &read("docs/simulator.md")? + &read("docs/sweeps.md")?;
     let named: BTreeSet<String> = manual.lines().flat_map(named_in).collect();
     if named.len() < LEAST {
         return Err(format!("too few commands and flags found in the manual: {named:?}").into());

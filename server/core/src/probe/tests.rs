@@ -21,10 +21,10 @@ fn sources(dir: &Path, texts: &mut String) {
 #[test]
 fn every_listed_probe_name_is_used() {
     let mut texts = String::new();
-    for source in ["src", "../src"] {
+    for source in ["src", "../src", "../platform/src"] {
         sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join(source), &mut texts);
     }
-    let texts = texts.replace("window!(", "probe!(");
+    let texts = texts.replace("window!(", "probe!(").replace(" window(", "probe!(");
     let sites = texts.split("probe!(\"").skip(1).filter_map(|rest| rest.split_once('"'));
     let used: Vec<&str> = sites.map(|(name, _)| id(name)).collect();
     for name in NAMES {

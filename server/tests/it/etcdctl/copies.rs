@@ -73,9 +73,7 @@ fn the_only_current_copy_cannot_be_removed() {
         mettled(&["snapshot", "save", &cluster.path("db"), "--data-dir", &cluster.path("m3")]);
     assert!(saved.contains("an arbiter stores no keys") && !saved.contains("salvage"), "{saved}");
     cluster.start_member_with(0, &["--force-new-cluster"]);
-    assert!(
-        cluster.wait_for_exit(0).contains("was removed from the cluster, but still has its data")
-    );
+    assert!(cluster.wait_for_exit(0).contains("--force-new-cluster: this member was removed"));
 }
 
 #[test(needs(ETCDCTL), slow)]

@@ -45,7 +45,7 @@ fn the_commands_start_the_test_that_a_report_names() {
     assert!(page.contains("\"certain_ns\":") && page.contains("smallest/index.html"));
 
     run("why --check no_panic", &report, 4, "the run passes `no_panic`");
-    run("sweep --seeds 7", &report, 4, "write a range");
+    run("sweep --seeds 7..", &report, 4, "expected seeds or ranges");
     run("replay", &report.join("none"), 4, "it has no program.json");
     let edit = |file: &str, from: &str, to: &str| {
         let path = report.join(file);

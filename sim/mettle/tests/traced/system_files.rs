@@ -68,6 +68,28 @@ fn a_history_is_checked_and_its_failure_is_shrunk_and_replayed() {
 }
 
 #[test(needs(PTRACE))]
+fn shards_resume_and_merge_and_a_second_night_has_seen_the_failure() {
+    let project = Project::new("nights", "faults = []", &[IDLE, &clients(r#""ok":null"#)]);
+    let sweep = "sweep s.toml --seeds 0..4 --shrink-seconds 0";
+    project.prints(&format!("{sweep} --shard 1/2 --checkpoint 1"), 1, &["seed 0 fails"]);
+    project.prints("merge 1", 1, &["shard 1/2 stopped by --max-failures 1", "2/2 is missing"]);
+    project.prints(
+        &format!("{sweep} --shard 1/2 --checkpoint 1 --keep-going"),
+        1,
+        &["1 run already"],
+    );
+    project.prints(
+        &format!("{sweep} --shard 2/2 --checkpoint 2 --keep-going --json"),
+        1,
+        &["\"runs\":2"],
+    );
+    let merged = ["4 runs: 0 pass", "mettle run s.toml --seed 0", "NEW: "];
+    project.prints("merge 1 2 --junit all.xml --nightly nights", 1, &merged);
+    assert_has(&std::fs::read_to_string(project.0.join("all.xml")).unwrap(), &["tests=\"4\""]);
+    project.prints(&format!("{sweep} --fresh --nightly nights"), 1, &["seen before: "]);
+}
+
+#[test(needs(PTRACE))]
 fn a_malformed_answer_is_quoted() {
     run("unparsed", &[IDLE, &clients("oops")], 4, &["the client c1 printed `{", "oops}`"]);
     run("mistyped", &[IDLE, &clients(r#""ok":"x""#)], 4, &["`get` must be a number, or null"]);
