@@ -13,6 +13,7 @@
 //! **Time**: [`Clock::now`] is the member's own monotonic clock, and [`Clock::wall`] its wall clock.
 
 mod durable_log;
+mod future;
 pub mod hook;
 #[cfg(not(madsim))]
 pub mod real;
@@ -32,10 +33,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::oneshot;
 
 pub use durable_log::DurableLog;
+pub use future::BoxFuture;
 pub use session::TlsSession;
-
-/// The boxed future type that the platform traits return.
-pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A server's only access to the outside world.
 #[derive(Clone)]

@@ -26,7 +26,7 @@ pub fn alteration() -> Option<StatePart> {
 }
 
 /// Returns a future that completes when the simulator releases the calling task, if it holds the window `probe`.
-pub fn held(probe: &'static str) -> Option<crate::BoxFuture<'static, ()>> {
+pub fn held(probe: &'static str) -> Option<crate::future::BoxFuture<'static, ()>> {
     HOOK.get()?.stall(probe)
 }
 

@@ -34,7 +34,7 @@ pub trait Hook: Send + Sync {
     }
     /// Returns a future that the member's task named `task` must await before it runs again, if it is to stall.
     /// `task` may also be the probe of a window that the task has reached.
-    fn stall(&self, _task: &'static str) -> Option<crate::BoxFuture<'static, ()>> {
+    fn stall(&self, _task: &'static str) -> Option<crate::future::BoxFuture<'static, ()>> {
         None
     }
     /// Records the message with which the member says why it waits.

@@ -136,13 +136,9 @@ pub(super) fn standalone_grammar() -> Command {
         .about("Run a system file with many seeds, and shrink the first failure")
         .mut_arg("REPORT", file)
         .mut_arg("report-dir", |arg| arg.help(REPORT_DIR))
-        .mut_arg("seeds", |_| {
-            option(
-                "seeds",
-                "SEEDS",
-                "Seeds and ranges, such as 0..100 (100 excluded) or 3,9 [default: 0..10]",
-            )
-            .value_parser(str::parse::<mettle_sweep::Seeds>)
+        .mut_arg("seeds", |arg| {
+            arg.required_unless_present(clap::builder::Resettable::Reset)
+                .help("Seeds and ranges, such as 0..100 (100 excluded) or 3,9 [default: 0..10]")
         });
     let of_reports = grammar()
         .get_subcommands()
@@ -199,6 +195,7 @@ fn sweep() -> Command {
         "Shrink each example for at most this many seconds; 0 for not at all [default: 60]";
     SweepFlags::augment_args(command)
         .mut_arg("shrink-seconds", |arg| arg.help(shrinks))
+        .mut_arg("shrink", |arg| arg.help("Shrink an example of each failure, as is the default"))
         .mut_arg("keep-going", |arg| arg.help("Continue after a failure, and group the failures"))
         .args([
             option("crash-points", "N", "Also try up to this many crash points of each seed")

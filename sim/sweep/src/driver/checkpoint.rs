@@ -139,9 +139,11 @@ impl Checkpoint {
         tally.done += self.ended.len() as u64;
         for run in self.ended.iter().flat_map(RunRecord::with_others) {
             review.add(run);
-            tally.add(run);
+            let is_example = tally.add(run).is_first;
             let is_own = |shrink: &&Shrink| run.report.as_ref() == Some(&shrink.example);
-            if let (Some(shrink), Some(kind)) = (self.shrinks.iter().find(is_own), Kind::of(run)) {
+            if let (Some(shrink), Some(kind)) = (self.shrinks.iter().find(is_own), Kind::of(run))
+                && (is_example || !tally.failures.is_shrunk(&kind))
+            {
                 tally.failures.shrunk(kind, ShrinkOutcome::Run(shrink.shrunk.clone()));
             }
         }

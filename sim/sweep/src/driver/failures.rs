@@ -208,6 +208,10 @@ impl Buckets {
         self.small.insert(kind, small);
     }
 
+    pub(super) fn is_shrunk(&self, kind: &Kind) -> bool {
+        self.small.contains_key(kind)
+    }
+
     /// Returns all failures in the order in which they were added.
     pub(super) fn failures(&self) -> &[Failure] {
         &self.failures

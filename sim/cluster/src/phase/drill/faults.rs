@@ -116,7 +116,7 @@ impl Faults {
                 None => return,
                 Some((effects @ 1.., _)) => return *effects -= 1,
                 Some((_, Stop::PowerLoss)) => {
-                    _ = environment.power_loss(id, member, PowerLoss::clean(Keep::Nothing))
+                    _ = environment.power_loss(id, member, PowerLoss::clean(Keep::Nothing));
                 }
                 Some(_) => environment.kill(member),
             }

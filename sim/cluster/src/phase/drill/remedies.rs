@@ -184,7 +184,7 @@ impl Drill {
             Step::MoveThis => self.move_away(&[reader], procedure).await?,
             Step::MoveAll => self.move_away(&self.all(), procedure).await?,
             Step::MoveOthers => {
-                self.move_away(&self.others(procedure.forced.unwrap_or(reader)), procedure).await?
+                self.move_away(&self.others(procedure.forced.unwrap_or(reader)), procedure).await?;
             }
             Step::ForceThis | Step::ForceNewest => {
                 let forced = if step == Step::ForceThis { Some(reader) } else { self.newest(None) };
