@@ -168,7 +168,8 @@ impl Core {
     pub(super) fn on_vote_durable(&mut self, vote: &Message) {
         if vote.term == self.term && self.leader == 0 {
             let taken_ticks = std::mem::take(&mut self.election_elapsed_ticks);
-            if vote.to == self.config.id {
+            // A member that has given up its candidacy waits for no votes.
+            if vote.to == self.config.id && matches!(self.role_state, RoleState::Candidate { .. }) {
                 if taken_ticks > 0 {
                     probe!("consensus own vote was slow to be stored");
                 }
