@@ -22,6 +22,7 @@ const fn names(kind: &'static str, files: &'static str, pattern: &'static str) -
     Names { kind, files, pattern }
 }
 
+const CARGO_METTLE: &str = "argument of cargo mettle";
 const FLAG: &str = "flag of mettled";
 
 /// A released crate's sources, and those of a hidden crate that holds part of its code.
@@ -47,7 +48,7 @@ const ALL: &[Names] = &[
     names("JSON field", "sim/mettle/src", r#""(\w+)":"#),
     // `commands` sees the releases' parsers only if they are derived.
     names(
-        "argument of cargo mettle",
+        CARGO_METTLE,
         "sim/mettle/src/tools/arguments",
         r#"\b(?:command|flag|option)\(\s*"([a-z-]+)""#,
     ),
@@ -66,7 +67,11 @@ pub(crate) fn compare(
     parsers.retain(|path, _| path.starts_with("mettle_server::flags"));
     let mut findings = Vec::new();
     for Names { kind, files, pattern } in ALL {
-        let (before, after) = (text_with_parts(old, files)?, text_with_parts(new, files)?);
+        let (before, mut after) = (text_with_parts(old, files)?, text_with_parts(new, files)?);
+        if *kind == CARGO_METTLE {
+            // Its `sweep` shares these flags with `mettle-sim`.
+            after += &text(new, "sim/sweep/src/flags")?;
+        }
         let pattern = Regex::new(pattern)?;
         let released: BTreeSet<String> =
             pattern.captures_iter(&before).map(|it| it[1].to_owned()).collect();
