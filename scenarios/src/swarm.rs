@@ -11,6 +11,7 @@ mod leader_churn;
 mod maintenance;
 mod mix;
 mod recoveries;
+mod roles;
 mod rounds;
 mod setup;
 mod sharpen;

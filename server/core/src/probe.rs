@@ -47,6 +47,8 @@ pub const NAMES: &[&str] = &[
     "consensus leadership handed over",
     "consensus membership changed",
     "consensus newcomer finds itself in the log",
+    "consensus own role about to change",
+    "consensus own role changed",
     "consensus own vote was slow to be stored",
     "consensus pre-vote refused by a quorum",
     "consensus read answered too late",

@@ -76,6 +76,19 @@ impl Membership {
         ids.chain(outgoing).fold(0, |crc, id| crc32c::crc32c_append(crc, &id.to_le_bytes()))
     }
 
+    /// Returns whether the role of `id` differs between the two memberships.
+    fn changes_role(&self, other: &Membership, id: NodeId) -> bool {
+        let role = |membership: &Membership| {
+            let Membership { voters, outgoing, learners } = membership;
+            (
+                voters.contains(&id),
+                learners.contains(&id),
+                outgoing.contains(&id) && !voters.contains(&id),
+            )
+        };
+        role(self) != role(other)
+    }
+
     /// Returns the number of members that are voters in exactly one of the two memberships.
     pub(super) fn voter_difference(&self, other: &Membership) -> usize {
         let apart = |a: &Membership, b: &Membership| {
@@ -123,6 +136,7 @@ impl Core {
 
     /// Appends an entry on the leader and blocks further membership changes until that entry is applied.
     pub(super) fn append_change(&mut self, payload: Payload) {
+        self.report_pending_role(&payload);
         let (term, index) = (self.term, self.log.last_index() + 1);
         let leader = self.role_state.expect_leader();
         leader.needs_broadcast = true;
@@ -131,6 +145,15 @@ impl Core {
         probe::fact(probe::Fact::Other { what: "appends configuration", number: index });
         if cfg!(any(debug_assertions, madsim)) {
             self.log.check_changes();
+        }
+    }
+
+    /// Lets the simulator aim a fault at a member that is appending a change of its own role.
+    pub(super) fn report_pending_role(&self, payload: &Payload) {
+        if let Payload::Membership { membership, .. } = payload
+            && self.membership.changes_role(membership, self.config.id)
+        {
+            probe!("consensus own role about to change");
         }
     }
 
@@ -156,6 +179,9 @@ impl Core {
     pub(super) fn begin_membership(&mut self, membership: Membership) {
         probe!("consensus membership changed");
         let before = std::mem::replace(&mut self.membership, membership);
+        if before.changes_role(&self.membership, self.config.id) {
+            probe!("consensus own role changed");
+        }
         let (others, last_index) = (self.others(), self.log.last_index());
         let RoleState::Leader(leader) = &mut self.role_state else { return };
         for id in &others {

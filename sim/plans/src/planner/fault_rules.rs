@@ -59,6 +59,8 @@ fn drawn(
     rules.extend(swarm.drill(&streams));
     rules.extend(swarm.recovery_faults(members, duration_ns, &streams));
     rules.extend(swarm.kubernetes(duration_ns, &streams));
+    let actions = scenario.faults.iter().chain(&rules);
+    rules.extend(swarm.role_faults(actions, members, duration_ns, probes, &streams));
     rules
 }
 
