@@ -31,6 +31,8 @@ checks! {
     CLIENT_CACHE: "client.cache", Response, "a cache matches the cluster";
     /// A leader keeps its lease and notices its loss, and the next candidate then takes over in time.
     CLIENT_SUCCESSION: "client.succession", Unavailability, "candidates lead in turn";
+    /// A leader trusts its lease for no longer than a member has promised it, however late the responses come.
+    CLIENT_LEASE: "client.lease_trust", Response, "a leader trusts only a promised lease";
     /// A work queue gives each key to one worker when it is due, and keeps to its limit and its backoff.
     WORK_QUEUE: "client.work_queue", Response, "a work queue hands out due keys";
 }

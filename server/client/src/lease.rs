@@ -89,6 +89,8 @@ async fn renew(client: &Client, id: i64, ttl: Duration) -> Result<Option<Instant
         let response = responses.into_inner().message().await?;
         let response =
             response.ok_or_else(|| Status::unavailable("the renewal got no response"))?;
+        let sent_at =
+            if planted!("lease_trusted_from_response") { client.clock.now() } else { sent_at };
         Ok(Response::new((response.ttl > 0).then_some(sent_at + ttl)))
     };
     client.call(Resend::Safe, LeaseKeepAliveRequest { id }, send).await

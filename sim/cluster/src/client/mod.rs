@@ -36,6 +36,8 @@ mod raw;
 pub mod recorder;
 #[cfg(madsim)]
 mod relay;
+#[cfg(madsim)]
+mod renewals;
 mod rpc;
 #[cfg(madsim)]
 mod slow_reader;
@@ -69,6 +71,7 @@ pub(crate) use self::{
     processes::ClientProcesses,
     raw::watch_request,
     relay::RELAY,
+    renewals::Renewals,
     slow_reader::Reading,
 };
 #[cfg(madsim)]

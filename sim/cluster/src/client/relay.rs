@@ -20,7 +20,7 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
 
-use super::{Client, failure, from_wire, lease};
+use super::{Client, Renewals, failure, from_wire, lease};
 use crate::client::recorder::{CallResult, Values};
 use crate::generator::build;
 use crate::to_wire;
@@ -33,14 +33,19 @@ pub(super) fn address(member: Member) -> SocketAddr {
 }
 
 #[derive(Clone)]
-struct Relay(Arc<Client>, Member);
+struct Relay {
+    client: Arc<Client>,
+    member: Member,
+    renewals: Arc<Renewals>,
+}
 
 impl Client {
     /// Relays calls to `member` until the run ends. The client's host must be [`RELAY`].
-    pub(crate) async fn relay(self, member: Member) {
+    pub(crate) async fn relay(self, member: Member, renewals: Arc<Renewals>) {
         let listener = self.place.net.listen(address(member)).await.expect("the port is free");
         let clock = self.place.clock.clone();
-        serve(listener, Relay(Arc::new(self), member), clock, Settings::client_api()).await;
+        let relay = Relay { client: Arc::new(self), member, renewals };
+        serve(listener, relay, clock, Settings::client_api()).await;
     }
 }
 
@@ -56,24 +61,44 @@ impl Service<http::Request<Body>> for Relay {
     fn call(&mut self, call: http::Request<Body>) -> Self::Future {
         // The task records the outcome even if the caller leaves.
         let task = tokio::spawn(forward(self.clone(), call));
-        Box::pin(async {
-            Ok(task.await.expect("nothing cancels it").unwrap_or_else(Status::into_http))
+        let (relay, requested_ns) = (self.clone(), self.client.now_ns());
+        Box::pin(async move {
+            let (response, renewal) = match task.await.expect("nothing cancels it") {
+                Ok(forwarded) => forwarded,
+                Err(status) => return Ok(status.into_http()),
+            };
+            // A caller that leaves drops this future, and so gets no promise.
+            if let Some(Renewal { lease, ttl, delay_ns }) = renewal {
+                if delay_ns > 0 {
+                    relay.client.pause(delay_ns).await;
+                }
+                relay.renewals.renewed(lease, ttl, requested_ns);
+            }
+            Ok(response)
         })
     }
 }
 
+/// A member's response to a renewal, and the time for which to hold it back.
+struct Renewal {
+    lease: i64,
+    ttl: i64,
+    delay_ns: u64,
+}
+
 async fn forward(
-    Relay(client, member): Relay,
+    Relay { client, member, renewals }: Relay,
     call: http::Request<Body>,
-) -> Result<http::Response<Body>, Status> {
+) -> Result<(http::Response<Body>, Option<Renewal>), Status> {
     let (mut channel, recorder) = (client.channel(member), &client.recorder);
     if ["/Watch", "/Authenticate"].iter().any(|method| call.uri().path().ends_with(method)) {
-        return channel.call(call).await;
+        return Ok((channel.call(call).await?, None));
     }
     let (head, body) = call.into_parts();
     let body = body.collect().await?.to_bytes();
     let message = body.get(PREFIX_BYTES..).ok_or_else(|| Status::cancelled("the caller left"))?;
     let request = request(head.uri.path(), message);
+    let delay_ns = renewals.requested(&request);
     let id = recorder.called(recorder.process(), member, client.now_ns(), request.clone());
     recorder.waits(id, DEADLINE_NS, false);
     let call = http::Request::from_parts(head, Body::new(Full::new(body)));
@@ -87,9 +112,14 @@ async fn forward(
     };
     recorder.ended(id, client.now_ns(), &ending);
     let trailers = Status::ok("").into_http::<Body>().into_parts().0.headers;
-    Ok(http::Response::new(Body::new(
-        Full::new(result?).with_trailers(async { Some(Ok(trailers)) }),
-    )))
+    let body = Body::new(Full::new(result?).with_trailers(async { Some(Ok(trailers)) }));
+    let renewal = match ending {
+        CallResult::Answered(Response::LeaseKeepAlive(renewed)) => {
+            Some(Renewal { lease: renewed.id, ttl: renewed.ttl, delay_ns })
+        }
+        _ => None,
+    };
+    Ok((http::Response::new(body), renewal))
 }
 
 fn decode<T: prost::Message + Default>(message: &[u8]) -> T {

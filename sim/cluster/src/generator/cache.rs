@@ -17,6 +17,8 @@ pub(crate) enum Operation {
     Update { key: u8, from: Source, deletes: bool },
     /// Wins the election and writes under its fence. Then resigns, or lets its lease expire.
     Lead { hold_ms: u16, resigns: bool },
+    /// Leads until the lease is lost, because each response to a renewal is `slowdown_ms` later than the last.
+    LeadUntilLost { slowdown_ms: u16 },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +63,9 @@ pub(crate) fn draw(spec: &RunSpec, streams: Streams, client: u16) -> Vec<Step> {
             let operation = match (lane, stream.below(2)) {
                 (0, 0) => Operation::List(from),
                 (0, _) => Operation::Update { key, from, deletes: is_rare },
+                (_, 0) if is_rare => {
+                    Operation::LeadUntilLost { slowdown_ms: 200 + stream.below(450) as u16 }
+                }
                 _ => Operation::Lead { hold_ms: stream.below(1000) as u16, resigns: !is_rare },
             };
             steps.push(Step {

@@ -6,16 +6,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use mettle_client::{Cache, Change, Client, Error, Informer, KeyRange, Write};
-use mettle_reports::timeline::Topic;
+use mettle_client::{Cache, Change, Client, Informer, KeyRange};
 use mettle_scenarios::checks;
 use mettle_scenarios::tape::Step;
+use mettle_scenarios::time::MILLISECOND;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 
 use super::cache_epochs::Caches;
+use super::candidates::{Term, campaign};
 use super::{Tasks, Workload};
-use crate::client::{CacheClient, ClientProcesses, RELAY, Route, cache_options};
+use crate::client::{CacheClient, ClientProcesses, RELAY, Renewals, Route, cache_options};
 use crate::context::RunContext;
 use crate::generator::cache::{Operation, Source, draw};
 
@@ -25,13 +26,11 @@ pub(super) const WORKLOAD: Workload =
 /// The steps that a lane has yet to begin. They outlast the process.
 type Lane = Arc<Mutex<VecDeque<Step>>>;
 
-/// The highest fence of any leader so far, by epoch.
-#[derive(Default)]
-struct Fences(Mutex<BTreeMap<usize, i64>>);
-
 fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     let relay = run.client(RELAY);
-    Member::all(run.spec.members).for_each(|it| tasks.background(relay.beside().relay(it)));
+    for member in Member::all(run.spec.members) {
+        tasks.background(relay.beside().relay(member, run.model().shared(Renewals::default)));
+    }
     // A script for the other clients leaves these to draw their own steps.
     let tape = run.spec.tape().filter(|it| it.steps.iter().any(Step::is_cache));
     for (index, client) in (0..run.spec.traffic.cache_clients as u16).zip(Step::CACHE_CLIENTS) {
@@ -42,7 +41,9 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
         };
         let mut lanes = BTreeMap::<_, Lane>::new();
         for step in steps {
-            if let Ok(Operation::Lead { .. }) = Operation::of(&step) {
+            if let Ok(Operation::Lead { .. } | Operation::LeadUntilLost { .. }) =
+                Operation::of(&step)
+            {
                 run.model().reserve_keys();
             }
             run.workload_recorder.called(Some(step.clone()), Member::first());
@@ -97,51 +98,16 @@ async fn operate(run: &RunContext, mut client: CacheClient, candidate: &Client, 
                 client.write(key.key, (!deletes).then_some(name), expected).await;
             }
             Operation::Lead { hold_ms, resigns } => {
-                let Some(epoch) = run.model().open_epoch() else { continue };
-                tokio::select! {
-                    biased;
-                    () = run.model().epoch_changes(Some(epoch)) => {}
-                    _ = Box::pin(lead(run, candidate, (epoch, &name), hold_ms, resigns)) => {}
-                }
+                let hold = Duration::from_millis(hold_ms.into());
+                campaign(run, candidate, &name, Term { hold, resigns, slowdown_ns: 0 }).await;
+            }
+            Operation::LeadUntilLost { slowdown_ms } => {
+                let slowdown_ns = u64::from(slowdown_ms) * MILLISECOND;
+                let term = Term { hold: Duration::from_secs(60), resigns: true, slowdown_ns };
+                campaign(run, candidate, &name, term).await;
             }
         }
     }
-}
-
-async fn lead(
-    run: &RunContext,
-    client: &Client,
-    (epoch, name): (usize, &str),
-    hold_ms: u16,
-    resigns: bool,
-) -> Result<(), Error> {
-    let leader =
-        client.campaign(&format!("!E/{epoch}"), name.to_owned(), Duration::from_secs(2)).await?;
-    let (fence, fences, from_ns) =
-        (leader.fence(), run.model().shared(Fences::default), run.now_ns());
-    let write = async |write| {
-        let highest = {
-            let mut fences = fences.0.lock().expect("no holder panics");
-            *fences.entry(epoch).and_modify(|it| *it = fence.max(*it)).or_insert(fence)
-        };
-        run.count_case(checks::ELECTION_EXCLUSIVE);
-        if leader.write(write).await.is_ok() && highest > fence {
-            let reason = format!(
-                "an election had two leaders: step {name} wrote under fence {fence} after one with fence {highest} had won"
-            );
-            run.violate(checks::ELECTION_EXCLUSIVE, reason);
-        }
-    };
-    write(Write::put(format!("!E/first{}", fence % 8), name.to_owned(), 0)).await;
-    tokio::select! {
-        biased;
-        () = run.sleep(Duration::from_millis(hold_ms.into())) => {}
-        () = leader.lost() => {}
-    }
-    write(Write::put(format!("!E/last{}", fence % 8), name.to_owned(), 0)).await;
-    let text = format!("step {name} leads with fence {fence}");
-    run.model().annotate(Topic::Lock, None, from_ns..run.now_ns(), text);
-    if resigns { leader.resign().await } else { Ok(()) }
 }
 
 async fn watch(run: RunContext, mut client: CacheClient) {

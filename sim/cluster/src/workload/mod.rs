@@ -7,6 +7,8 @@ mod access;
 mod cache_clients;
 #[cfg(madsim)]
 mod cache_epochs;
+#[cfg(madsim)]
+mod candidates;
 mod choices;
 mod compaction;
 #[cfg(madsim)]
