@@ -61,7 +61,9 @@ impl Core {
             return self.reject(prev);
         }
         let index = prev.index + entries.len() as Index;
-        entries.iter().for_each(|entry| self.report_pending_role(&entry.payload));
+        for entry in &entries {
+            self.report_pending_role(&entry.payload);
+        }
         if let Err(broken) = self.log.splice(entries) {
             self.outbox.broken = Some(broken);
             return;

@@ -172,7 +172,11 @@ pub(super) fn directories(stride: usize, left: Budget) -> Vec<(String, World)> {
         // These phases say that there never was a write, and nothing is left to contradict them.
         let is_unused =
             matches!(phase, Phase::Blank | Phase::Wiped | Phase::Erasing) && own.disk.copies() == 0;
-        own.disk.held.take_if(|_| is_unused);
+        // Without a record and any contents, the directory is that of a first start that did not get far.
+        let is_wiped = phase == Phase::Active
+            && RECORDS[record] == "missing"
+            && [wal, store].iter().all(|part| matches!(PARTS[*part], "absent" | "fresh"));
+        own.disk.held.take_if(|_| is_unused || is_wiped);
         own.disk.is_full = RECORDS[record].contains("full");
         let has = |word| FLAGS[flags].contains(word);
         (own.options.joins, own.options.forces) = (has("existing"), has("force"));

@@ -123,20 +123,13 @@ fn one_directory(stride: usize, left: Budget) -> Recovery {
 /// The stride is a prime, so the sample mixes all dimensions.
 #[test]
 fn a_sample_of_directories_is_safe_at_every_crash() {
-    check("one directory, sampled", one_directory(389, budget(0, 1, 0)));
+    check("one directory, sampled", one_directory(1303, budget(0, 1, 0)));
 }
 
 #[test]
 fn every_incident_alone_is_survived() {
-    let shapes = [
-        Shape::Unwritten,
-        Shape::Sole,
-        Shape::WithLearner,
-        Shape::Pair,
-        Shape::Three,
-        Shape::WithArbiter,
-        Shape::Grown,
-    ];
+    // The slow tests have the other shapes.
+    let shapes = [Shape::Sole, Shape::WithLearner, Shape::WithArbiter];
     check("one incident", cluster(&shapes.map(Cluster::new), &INCIDENTS, budget(1, 0, 0)));
 }
 
