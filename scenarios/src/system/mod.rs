@@ -3,7 +3,7 @@
 mod program;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::error::LoadError;
@@ -57,6 +57,8 @@ pub struct SystemFile {
     pub recovery_ns: Option<u64>,
     /// The grace period of a `stop` fault (ns).
     pub stop_ns: Option<u64>,
+    /// The variables that no text uses.
+    pub unused_variables: Vec<String>,
 }
 
 /// A group of nodes that run the same program.
@@ -118,11 +120,15 @@ pub struct Script {
 struct Context {
     directory: PathBuf,
     variables: BTreeMap<String, String>,
+    unused: RefCell<BTreeSet<String>>,
 }
 
 impl Context {
     fn fill(&self, text: &str) -> String {
-        fill(text, |name| self.variables.get(name).cloned())
+        fill(text, |name| {
+            self.unused.borrow_mut().remove(name);
+            self.variables.get(name).cloned()
+        })
     }
 }
 
@@ -159,7 +165,9 @@ impl SystemFile {
         );
         check_top_level(root, &KEYS)?;
         let directory = std::path::absolute(path).unwrap_or_default().with_file_name("");
-        let context = &Context { directory, variables: variables(root, settings)? };
+        let variables = variables(root, settings)?;
+        let unused = RefCell::new(variables.keys().cloned().collect());
+        let context = &Context { directory, variables, unused };
         let mut machine = Program::usual();
         if let Some(table) = root.section("machine", "[machine]")? {
             table.only(&MACHINE_KEYS)?;
@@ -194,6 +202,7 @@ impl SystemFile {
             date: date(root, context)?,
             recovery_ns: limit(root, "recover_within")?,
             stop_ns: limit(root, "stop_within")?,
+            unused_variables: context.unused.take().into_iter().collect(),
         })
     }
 }

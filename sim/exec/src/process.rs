@@ -129,6 +129,12 @@ impl Process {
         process
     }
 
+    /// Returns the thread that had the CPU last.
+    #[doc(hidden)]
+    pub fn latest_thread(&self) -> ThreadId {
+        self.latest
+    }
+
     /// Sends SIGTERM.
     pub fn terminate(&self) {
         self.signal(libc::SIGTERM);

@@ -41,6 +41,9 @@ pub enum Notice<'a> {
     Crash(&'a str, i32),
     /// A thread has exceeded its limit for a computation, which ends the run. These are its number and its count of stops.
     Stuck([u64; 2]),
+    /// An `open` has failed with EIO or ENOSPC.
+    #[doc(hidden)]
+    FailedOpen,
 }
 
 /// How a process ended, as its parent would see it.

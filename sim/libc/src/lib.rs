@@ -26,6 +26,7 @@ mod ordinary_threads;
 mod outcome;
 mod raw;
 mod stack;
+mod supervisor;
 mod tasks;
 mod world;
 
@@ -36,4 +37,6 @@ pub use mettle_kernel::{CPUS, DATA_DIR, Event, ExitStatus, Notice, Totals};
 pub use outcome::{Escape, Exit, LogLine};
 pub use raw::{exit_now, fix_addresses};
 pub use stack::{ThreadStack, frames};
+#[doc(hidden)]
+pub use supervisor::RealTimeLimit;
 pub use world::{World, current_host, executables, scheduling_point, take_log};

@@ -2,7 +2,6 @@
 
 use std::sync::Mutex;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -22,12 +21,10 @@ use crate::config::Config;
 use crate::outcome::{Escape, Exit, LogLine};
 use crate::raw::MAIN_STACK_BYTES;
 use crate::stack::ThreadStack;
-use crate::{ordinary_threads, raw, tasks};
+use crate::{ordinary_threads, raw, supervisor, tasks};
 
 /// Maximum size of the events that the trace retains, in bytes.
 const TRACE_BYTES: usize = 256 << 20;
-/// How often a stuck thread is asked for its stack.
-const SAMPLES: u32 = 2000;
 
 static PROFILE: Mutex<Profile> = Mutex::new(Profile::Posix);
 
@@ -90,7 +87,7 @@ impl World {
         std::mem::forget(
             harness.map_err(|error| Escape::new(format!("cannot start a thread: {error}")))?,
         );
-        supervise(&ended, stall_timeout)?;
+        supervisor::supervise(&ended, stall_timeout)?;
         backend::check_before_end(None)?;
         Ok((backend::lock().totals, output::take_log()))
     }
@@ -174,6 +171,12 @@ impl World {
         in_kernel(|sys| {
             sys.running_on(host).is_some_and(|id| sys.send_request(id, text.as_bytes()))
         })
+    }
+
+    /// Returns whether the process on `host` runs, and has read all its requests.
+    #[doc(hidden)]
+    pub fn has_read_all_requests(&self, host: Host) -> bool {
+        in_kernel(|sys| sys.running_on(host).is_some_and(|id| sys.has_read_all_requests(id)))
     }
 
     /// Like [`World::wait`], for a thread other than the harness. The condition is checked after its waker is woken.
@@ -295,37 +298,6 @@ fn enter(stall_timeout: Duration) -> Result<(), Escape> {
     ordinary_threads::await_sleep(stall_timeout / 2)?;
     raw::enter(backend::HANDLERS)
         .map_err(|error| Escape::new(format!("cannot install a seccomp filter: {error}")))
-}
-
-/// Waits for the end of the run, on an ordinary thread. Only its first wait allocates, and the run starts after that.
-fn supervise(ended: &Receiver<Result<(), Escape>>, stall_timeout: Duration) -> Result<(), Escape> {
-    loop {
-        let before_ns = backend::now_ns();
-        match ended.recv_timeout(stall_timeout) {
-            Ok(result) => return result,
-            Err(RecvTimeoutError::Timeout)
-                if backend::now_ns() > before_ns || traced::is_running() => {}
-            Err(_) => return Err(stalled(ended, stall_timeout)),
-        }
-    }
-}
-
-/// Returns the escape of a run whose time stands still, with the stack of the running thread if that can be had.
-fn stalled(ended: &Receiver<Result<(), Escape>>, stall_timeout: Duration) -> Escape {
-    // The stuck thread may hold the allocator's lock, and then even this error cannot be reported.
-    raw::kill_process_after(60);
-    let sampled = (0..SAMPLES).find_map(|attempt| {
-        raw::sample_running_thread(attempt > SAMPLES / 2);
-        ended.recv_timeout(Duration::from_millis(2)).ok()?.err()
-    });
-    let reason = format!(
-        "a thread made no system call for {stall_timeout:?}: it may spin on memory, which no other thread can change \
-         meanwhile"
-    );
-    match sampled {
-        Some(sampled) => Escape { reason, ..sampled },
-        None => Escape::new(reason),
-    }
 }
 
 fn check_before_end(host: Host) {

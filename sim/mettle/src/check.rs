@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mettle_reports::verdict::{Finding, Status};
 use mettle_search::{Call, Limits, Model as _, Outcome, Stuck, search};
 
-use crate::history::{Record, text};
+use crate::history::{Impossible, Record, text};
 use crate::models::Crashes;
 use crate::{Answer, Model};
 
@@ -29,6 +29,15 @@ pub(crate) fn linearizability<M: Model>(history: &[Record], crashes: &Crashes) -
     for (id, record) in history.iter().enumerate() {
         let op = operation::<M>(record);
         let reply = match &record.answer {
+            Answer::Ok(reply) if let Some(Impossible { wanted }) = reply.value.downcast_ref() => {
+                let reason = format!(
+                    "a reply is impossible: {} returned {}, but must return {wanted}",
+                    text(&op),
+                    reply.text
+                );
+                misfit.get_or_insert(finding(Status::Broken, reason, history, vec![id]));
+                None
+            }
             Answer::Ok(reply) => {
                 Some(reply.value.downcast_ref().expect("a reply has its model's type"))
             }

@@ -10,12 +10,18 @@ use serde_json::Value;
 use crate::Answer;
 
 /// Maximum length of an operation's or a reply's text, in characters.
-const TEXT_CHARS: usize = 200;
+pub(crate) const TEXT_CHARS: usize = 200;
 
 /// A model's reply, with its text.
 pub(crate) struct Reply {
     pub(crate) value: Box<dyn Any + Send>,
     pub(crate) text: String,
+}
+
+/// The value of a reply that its model cannot even represent, such as a negative number.
+pub(crate) struct Impossible {
+    /// What the result must be.
+    pub(crate) wanted: &'static str,
 }
 
 impl Reply {

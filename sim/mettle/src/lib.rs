@@ -59,6 +59,7 @@ mod condition;
 mod crash;
 mod engine;
 mod executables;
+mod fault_list;
 mod history;
 mod job;
 mod known;

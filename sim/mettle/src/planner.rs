@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use mettle_probes::hook::Kind;
-use mettle_scenarios::fault::{self, Fault, ProcessFault, Trigger};
+use mettle_scenarios::fault::{self, DiskFault, Fault, ProcessFault, Trigger};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
@@ -11,7 +11,8 @@ use mettle_scenarios::{Loader, Plan, Scenario};
 use mettle_world::stream::Streams;
 use serde_json::Value;
 
-use crate::scenario::{NODES_MAX, PROBES, names_of, probes, require_supported, require_topology};
+use crate::fault_list::require_supported;
+use crate::scenario::{NODES_MAX, PROBES, names_of, probes, require_topology};
 use crate::schedule::{append_quiet, prepend_quiet, steady_ns};
 use crate::system::System;
 use crate::{Draw, Role};
@@ -40,6 +41,9 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
         planned.fault = match &planned.fault {
             Fault::Process(ProcessFault::Stop) if !is_named(scenario, planned) => {
                 ProcessFault::Kill.into()
+            }
+            Fault::Disk(DiskFault::DiskFull { .. }) if !is_written(scenario, planned) => {
+                DiskFault::DiskFull { room_bytes: room_bytes(seed, planned.id) }.into()
             }
             fault => on_all_files(fault),
         };
@@ -74,10 +78,22 @@ fn add_quiet_period(plan: &mut Plan, scenario: &Scenario, system: &System) -> Ra
 /// Returns whether the scenario asks for a fault. A swarm adds restarts to the faults that it draws.
 fn is_named(scenario: &Scenario, planned: &PlannedFault) -> bool {
     let lists = |words: &[String]| words.iter().any(|word| word == planned.fault.word());
-    let mut written = scenario.faults.iter().flat_map(fault::FaultRule::steps);
     scenario.swarm.as_ref().is_none_or(|swarm| lists(&swarm.only) && !lists(&swarm.without))
-        || mettle_plans::planner::rule_of(planned.id) as usize <= scenario.faults.len()
+        || is_written(scenario, planned)
+}
+
+/// Returns whether a fault comes from a `[[fault]]` table.
+fn is_written(scenario: &Scenario, planned: &PlannedFault) -> bool {
+    let mut written = scenario.faults.iter().flat_map(fault::FaultRule::steps);
+    mettle_plans::planner::rule_of(planned.id) as usize <= scenario.faults.len()
         || written.any(|rule| rule.id == Some(planned.id))
+}
+
+/// Draws the room on a full disk. It is log-uniform, so that it ends within a write of any size and makes that short.
+fn room_bytes(seed: u64, fault: u32) -> u64 {
+    let mut stream = Streams::new(seed).open("plan room", fault.into(), 0);
+    let bits = stream.below(15);
+    stream.below(1 << bits)
 }
 
 fn on_all_files(fault: &Fault) -> Fault {
@@ -158,8 +174,9 @@ pub(crate) fn has_crash_point(plan: &Plan) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fault_list::supported;
     use crate::scenario::tests::system;
-    use crate::scenario::{Options, Source, load, supported};
+    use crate::scenario::{Options, Source, load};
 
     #[test]
     fn every_drawn_plan_loads_back_and_waits_only_for_world_events() {

@@ -63,6 +63,9 @@ pub(crate) struct Rules {
     /// The start of each run, in seconds since the Unix epoch, if it is not the usual one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) start_date: Option<u64>,
+    /// The real time that a run may take, if it is not the usual one (ns).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) real_time_ns: Option<u64>,
     /// The values that `--set` has given, if a system file describes the test.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) settings: Option<BTreeMap<String, String>>,
@@ -97,6 +100,7 @@ impl Default for Rules {
             allows_standbys: false,
             known: None,
             start_date: None,
+            real_time_ns: None,
             settings: None,
         }
     }

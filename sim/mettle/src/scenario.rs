@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use mettle_kinds::Declaration;
 use mettle_libc::Event;
 use mettle_probes::hook;
 use mettle_scenarios::directed::Selection;
-use mettle_scenarios::fault::{self, Kind, Trigger};
+use mettle_scenarios::fault::{self, Trigger};
 use mettle_scenarios::file::read_text;
 use mettle_scenarios::number::Number;
 use mettle_scenarios::scenario::written_keys;
 use mettle_scenarios::swarm::Feature;
 use mettle_scenarios::system::KEYS;
-use mettle_scenarios::{Loader, Scenario, nearest};
+use mettle_scenarios::{Loader, Scenario};
 
 use crate::Role;
+use crate::fault_list::{self, require_supported};
 use crate::script::SCRIPTS_MAX;
 use crate::system::System;
 
@@ -58,14 +58,6 @@ pub(crate) fn probes(system: &System) -> Vec<&'static str> {
     [&PROBES[..], &names_of(hook::Kind::Probe), &system.probes].concat()
 }
 
-/// The families of faults that need nothing from the system, and their kinds that do.
-const FAMILIES: [&str; 4] = ["network", "process", "disk", "clock"];
-const ONLY_METTLE: [&str; 2] = ["stall_task", "alter_state"];
-
-/// The faults of a swarm that names none. Any system that promises to survive crashes and partitions survives these.
-const DEFAULT_FAULTS: &str = "partition, partition_one_way, isolate, slow_link, reset, partition_bridge, flap, clog, loss, \
-                              kill, power_loss, power_loss_many, lost_unsynced, lost_rename, crash_loop, pause, slow_disk, slow_sync";
-
 /// Maximum number of operations in a plan, without its quiet period.
 const STEPS_MAX: u64 = 200_000;
 
@@ -82,44 +74,31 @@ pub(crate) enum Source {
 
 impl Default for Source {
     fn default() -> Source {
-        Source::Faults(DEFAULT_FAULTS.to_owned())
+        Source::Faults(fault_list::DEFAULT.to_owned())
     }
 }
 
-pub(crate) fn supported() -> Vec<&'static str> {
-    let is_supported = |(family, kind): &(&fault::Family, &Kind)| {
-        FAMILIES.contains(&family.name)
-            && !ONLY_METTLE.contains(&kind.word)
-            && Declaration::named(kind.word).is_none()
-    };
-    fault::all().filter(is_supported).map(|(_, kind)| kind.word).collect()
-}
-
-pub(crate) fn require_supported(word: &str) -> Result<(), String> {
-    let supported = supported();
-    if supported.contains(&word) {
-        return Ok(());
+impl Source {
+    /// Returns the list of faults, if there is one.
+    pub(crate) fn list(&self) -> Option<&str> {
+        match self {
+            Source::Faults(list) => Some(list),
+            Source::SystemFile(_, list) => list.as_deref(),
+            Source::Scenario(_) => None,
+        }
     }
-    Err(match (fault::named(word), nearest(word, &supported)) {
-        (Some(_), _) => format!("the fault `{word}` is not supported for your own system"),
-        (None, Some(similar)) => format!("unknown fault `{word}`: did you mean `{similar}`?"),
-        (None, None) => format!("unknown fault `{word}`; allowed: {}", supported.join(", ")),
-    })
-}
-
-fn kinds(list: &str) -> Vec<&str> {
-    list.split(',').map(str::trim).filter(|word| !word.is_empty()).collect()
 }
 
 fn swarm_text(list: &str, members: u32) -> Result<String, String> {
-    let kinds = kinds(list);
-    kinds.iter().try_for_each(|word| require_supported(word))?;
+    let kinds = fault_list::kinds(list)?;
     let swarm =
         format!("[swarm]\nonly = {kinds:?}\nfaults = '1..5'\naimed = 3\nleft_out_permille = 200\n");
     let (title, swarm) = match list {
         _ if kinds.is_empty() => ("No faults".to_owned(), ""),
-        DEFAULT_FAULTS => ("The default faults".to_owned(), &*swarm),
-        _ => (format!("Faults: {}", kinds.join(", ")), &*swarm),
+        fault_list::DEFAULT => ("The default faults".to_owned(), &*swarm),
+        _ => {
+            (format!("Faults: {}", fault_list::words(list).collect::<Vec<_>>().join(", ")), &*swarm)
+        }
     };
     // A single copy has no fault budget, so a fault that damages it would always be skipped.
     let unrestricted = members == 1
@@ -216,7 +195,7 @@ pub(crate) fn load(
         Source::Scenario(text) if text.contains('\n') => parse(text),
         Source::Scenario(path) => loader.load(Path::new(path)),
         Source::SystemFile(path, list) => {
-            let defaults = swarm_text(list.as_deref().unwrap_or(DEFAULT_FAULTS), members);
+            let defaults = swarm_text(list.as_deref().unwrap_or(fault_list::DEFAULT), members);
             let defaults = defaults.map_err(|error| format!("{path}: in `faults`: {error}"))?;
             loader.for_system_file(&defaults).load(Path::new(path))
         }
@@ -241,7 +220,7 @@ pub(crate) fn load(
     if let Some(swarm) = &mut scenario.swarm {
         swarm.only.iter().try_for_each(|word| require_supported(word))?;
         if swarm.only.is_empty() {
-            swarm.only = kinds(DEFAULT_FAULTS).into_iter().map(str::to_owned).collect();
+            swarm.only = fault_list::words(fault_list::DEFAULT).map(str::to_owned).collect();
         }
         // A short run needs timeouts that the scenario sets.
         swarm.short_permille = 0;

@@ -6,10 +6,15 @@ use std::process::{ChildStderr, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use mettle_checker::display::printable;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::Interrupt;
+
+/// Begins a line of a child's stderr that the user should see while it runs.
+#[doc(hidden)]
+pub const NOTICE: &str = "mettle-notice ";
 
 /// Interval at which the parent checks for an interrupt to forward to the child.
 const INTERRUPT_POLL: Duration = Duration::from_millis(50);
@@ -79,14 +84,20 @@ pub fn run(command: &mut Command, input: &[u8], forward: &Forward) -> io::Result
     Ok((Output { status, stdout, stderr }, cost))
 }
 
-/// Forwards a child's stderr line by line, or captures and returns it.
-fn read_stderr(mut stderr: ChildStderr, forward: Option<fn(&str)>) -> Vec<u8> {
+/// Forwards a child's stderr line by line, or captures and returns it. Notices are printed at once.
+fn read_stderr(stderr: ChildStderr, forward: Option<fn(&str)>) -> Vec<u8> {
     let mut captured = Vec::new();
-    if let Some(forward) = forward {
-        let lines = BufReader::new(stderr).split(b'\n').map_while(Result::ok);
-        lines.for_each(|line| forward(&String::from_utf8_lossy(&line)));
-    } else {
-        let _ = stderr.read_to_end(&mut captured);
+    let mut reader = BufReader::new(stderr);
+    let mut line = Vec::new();
+    while reader.read_until(b'\n', &mut line).is_ok_and(|len| len > 0) {
+        let text = String::from_utf8_lossy(&line);
+        let text = text.strip_suffix('\n').unwrap_or(&text);
+        match (text.strip_prefix(NOTICE), forward) {
+            (Some(notice), _) => _ = writeln!(io::stderr(), "{}", printable(notice)),
+            (None, Some(forward)) => forward(text),
+            (None, None) => captured.extend_from_slice(&line),
+        }
+        line.clear();
     }
     captured
 }

@@ -26,6 +26,8 @@ pub struct SweepFlags {
     pub shrink: bool,
     pub shrink_for: Option<Duration>,
     pub output: OutputFlags,
+    /// Whether the command has named no seeds, and so takes them for about a minute.
+    pub is_default_length: bool,
 }
 
 /// The flags that say where results go.
@@ -122,6 +124,7 @@ impl SweepFlags {
         let twice = values.get_flag("twice").then_some(SampleRate::ALL);
         SweepFlags {
             seeds: values.get_one("seeds").cloned(),
+            is_default_length: false,
             fresh: values.get_flag("fresh"),
             seed_base: values.get_one("seed-base").cloned(),
             known: values.get_one("known").cloned(),

@@ -24,6 +24,9 @@ pub struct Limits {
     interrupt: Interrupt,
     failures: AtomicU64,
     max_failures: Option<u64>,
+    /// A shorter time, which ends the search only once it has started this many runs.
+    usual: Option<(Duration, u64)>,
+    started: AtomicU64,
 }
 
 impl Limits {
@@ -36,6 +39,8 @@ impl Limits {
             interrupt: Interrupt::default(),
             failures: AtomicU64::new(0),
             max_failures: None,
+            usual: None,
+            started: AtomicU64::new(0),
         }
     }
 
@@ -49,6 +54,20 @@ impl Limits {
     #[must_use]
     pub fn with_max_failures(self, max_failures: Option<u64>) -> Limits {
         Limits { max_failures, ..self }
+    }
+
+    /// Also stops after `time`, but not before it has started `least_runs`.
+    #[must_use]
+    pub(crate) fn with_usual_time(self, time: Duration, least_runs: u64) -> Limits {
+        Limits { usual: Some((time, least_runs)), ..self }
+    }
+
+    /// Counts a run that is about to start, or returns the reason not to start it.
+    pub(crate) fn admit(&self) -> Result<(), Limit> {
+        let started = self.started.fetch_add(1, Ordering::Relaxed);
+        let is_over =
+            self.usual.is_some_and(|(time, least)| started >= least && self.elapsed() >= time);
+        self.reached().or(is_over.then_some(Limit::Time)).map_or(Ok(()), Err)
     }
 
     /// Counts failed runs.

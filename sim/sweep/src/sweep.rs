@@ -36,7 +36,7 @@ impl Sweep<'_> {
         mut record: impl FnMut(R) -> Result<bool, E>,
     ) -> Result<Option<Limit>, E> {
         let Sweep { jobs, order, limits } = self;
-        let runs = runs.map(|run| limits.reached().map_or(Ok(run), Err));
+        let runs = runs.map(|run| limits.admit().map(|()| run));
         let work = |run: Result<T, Limit>| run.map(&work);
         let mut end = Ok(None);
         let mut done = |result: Result<R, Limit>| {
@@ -87,6 +87,8 @@ mod tests {
         assert_eq!(sweep(Order::Input, &Limits::start(None)), (Err(50), (0..=50).collect()));
         let late = Limits::start(Duration::ZERO);
         assert_eq!(sweep(Order::Input, &late), (Ok(Some(Limit::Time)), vec![]));
+        let usual = Limits::start(None).with_usual_time(Duration::ZERO, 3);
+        assert_eq!(sweep(Order::Input, &usual), (Ok(Some(Limit::Time)), vec![0, 1, 2]));
     }
 
     #[test]

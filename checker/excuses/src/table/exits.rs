@@ -62,6 +62,11 @@ excuses! {
     EXIT_DISK_ERROR: "exit_disk_error", Own, During, ["I/O error", "short write"],
     test "sim/faults/src/exits/disk_error.rs" a_disk_error_explains_only_a_message_that_reports_it;
 
+    /// A disk fault has made this program's `open` fail, and its fatal message reports the use of the descriptor that it
+    /// did not get.
+    EXIT_FAILED_OPEN: "exit_failed_open", Own, During, ["bad file descriptor", "EBADF"],
+    test "sim/mettle/tests/traced/system_files.rs" a_failed_open_explains_only_a_bad_descriptor;
+
     /// A fault has corrupted, replaced or deleted the node's files, they are not repaired yet, and its fatal message or
     /// its typed error reports damaged or lost data.
     EXIT_DAMAGE: "exit_damage", Own, During, DAMAGE,

@@ -40,8 +40,7 @@ async fn start(node: Node) -> Result<(), Error> {
 }
 
 fn cluster(nodes: u32) -> Sim {
-    // The log's records share sectors, so garbage in one would destroy records that were synced.
-    Sim::cluster(nodes, start).clients::<Client>(4).powersafe_overwrite().seeds(0..100)
+    Sim::cluster(nodes, start).clients::<Client>(4).seeds(0..100)
 }
 
 #[test]

@@ -23,7 +23,7 @@ impl Engine for Redb {
 
 fn redb() -> Sim {
     // redb's design document assumes powersafe overwrites.
-    Sim::engine::<Redb>(2).powersafe_overwrite().seeds(0..100)
+    Sim::engine::<Redb>(2).seeds(0..100)
 }
 
 #[test]

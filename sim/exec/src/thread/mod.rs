@@ -229,6 +229,11 @@ impl<'a> Thread<'a> {
                 return Err(End::Escape(reason));
             }
         };
+        if [libc::SYS_open, libc::SYS_openat, libc::SYS_creat].contains(&call.number)
+            && matches!(-result as i32, libc::EIO | libc::ENOSPC)
+        {
+            self.caller.traced.notify(Notice::FailedOpen);
+        }
         let mut guest = self.guest();
         guest.set_result(self.caller.registers, result);
         let place = guest.registers(self.caller.registers);

@@ -50,6 +50,12 @@ impl Kernel {
         matches!(written, Some(Ok(len)) if len == bytes.len())
     }
 
+    /// Returns whether a process has read all that [`Kernel::send_request`] has sent to it.
+    #[doc(hidden)]
+    pub fn has_read_all_requests(&mut self, process: ProcessId) -> bool {
+        self.processes[process].input.is_some_and(|id| matches!(self.pipe_len(id), Ok(0)))
+    }
+
     pub(super) fn pipe_events(&self, end: &End) -> u32 {
         match self.objects.get(&end.peer) {
             peer if end.is_reader => {

@@ -8,8 +8,10 @@
 //! | `signal`, `shared_statics` | signal handlers, and their limits while processes share statics |
 //! | `wakeups` | detects work that crosses nodes through memory |
 //! | `traced` | processes with their own memory |
+//! | `busy` | tells the supervisor which thread runs |
 //! | `output` | the log and the observer |
 
+pub(crate) mod busy;
 mod dispatch;
 pub(crate) mod inspect;
 pub(crate) mod output;

@@ -126,6 +126,12 @@ pub(crate) fn kill_process_after(seconds: u32) {
     unsafe { libc::alarm(seconds) };
 }
 
+/// Writes without the lock of the standard library, which a blocked thread may hold.
+pub(crate) fn write_to_stderr(bytes: &[u8]) {
+    // SAFETY: the call reads only the slice.
+    unsafe { mettle_gate(libc::SYS_write, &[2, bytes.as_ptr() as _, bytes.len() as _, 0, 0, 0]) };
+}
+
 /// Returns the kernel's id of the calling thread.
 pub(crate) fn real_thread_id() -> usize {
     // SAFETY: the call has no arguments and no effect.

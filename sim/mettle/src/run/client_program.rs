@@ -4,14 +4,16 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
+use mettle_checker::display::cut;
 use mettle_scenarios::system::Clients;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
+use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::Run;
 use super::lanes::client_host;
-use crate::history::{Reply, quote};
+use crate::history::{Impossible, Reply, TEXT_CHARS, quote};
 use crate::models::{log, map, register};
 use crate::system::{Caller, Rotation, TIMED_OUT};
 use crate::system_file::command;
@@ -25,8 +27,10 @@ pub(super) struct Mailbox {
     /// The ids of the latest request, and of the latest one that needs no more answer.
     sent: u64,
     answered: u64,
-    /// The answer, and the line that has it.
-    answer: Option<(Printed, String)>,
+    answer: Option<Printed>,
+    has_printed: bool,
+    /// Whether it has read a request while it owed the answer to an earlier one.
+    has_read_on: bool,
     waker: Option<Waker>,
 }
 
@@ -50,8 +54,9 @@ fn parse(line: &str) -> Option<(u64, Printed)> {
 }
 
 /// Converts the result of the operation `verb` to the reply of a model. The error says what the result must be.
-fn reply(model: &str, verb: &str, result: Value) -> Result<Reply, &'static str> {
-    let number = |result| serde_json::from_value(result).or(Err("a number, or null"));
+fn reply(model: &str, verb: &str, result: &Value) -> Result<Reply, &'static str> {
+    let number =
+        |result| Deserialize::deserialize(result).or(Err("a value that was written, or null"));
     Ok(match (model, verb) {
         ("map", "get") => Reply::new(map::Reply::Value(number(result)?)),
         ("map", _) => Reply::new(map::Reply::Done),
@@ -61,7 +66,7 @@ fn reply(model: &str, verb: &str, result: Value) -> Result<Reply, &'static str> 
         }
         ("register", _) => Reply::new(register::Reply::Done),
         (_, "read") => Reply::new(log::Reply::Entries(
-            serde_json::from_value(result).or(Err("a list of numbers"))?,
+            Deserialize::deserialize(result).or(Err("a list of appended values"))?,
         )),
         _ => Reply::new(log::Reply::Done),
     })
@@ -78,13 +83,35 @@ impl Run {
             }
             Some((id, printed)) => {
                 // The answer to an earlier request is late, and its operation stays unknown.
-                (mailbox.answered, mailbox.answer) =
-                    (id, (id == mailbox.sent).then(|| (printed, line.to_owned())));
+                (mailbox.answered, mailbox.answer) = (id, (id == mailbox.sent).then_some(printed));
+                mailbox.has_printed = true;
                 mailbox.waker.take().into_iter().for_each(Waker::wake);
                 return;
             }
         };
         self.abandon(state, format!("the client {host} printed `{}`: {problem}", quote(line)));
+    }
+
+    fn note_reads(&self, host: Host) {
+        let has_read_all = self.world.has_read_all_requests(host);
+        let mut state = self.state();
+        let mailbox = state.mailboxes.entry(host).or_default();
+        mailbox.has_read_on |= has_read_all && mailbox.answered + 2 <= mailbox.sent;
+    }
+
+    /// Blames the clients, and not the system, if they have worked through requests without printing any answer.
+    pub(super) fn check_flushed(&self) {
+        let hosts: Vec<Host> = self.state().mailboxes.keys().copied().collect();
+        for host in hosts {
+            self.note_reads(host);
+        }
+        let state = &mut *self.state();
+        if !state.mailboxes.values().any(|mailbox| mailbox.has_printed)
+            && state.mailboxes.values().any(|mailbox| mailbox.has_read_on)
+        {
+            let problem = "the clients read their requests, but never printed a line: flush the standard output after each answer";
+            state.misuse.get_or_insert(problem.to_owned());
+        }
     }
 }
 
@@ -116,8 +143,8 @@ impl ClientProgram {
         work(self.run.state().mailboxes.entry(self.host).or_default())
     }
 
-    /// Sends a request. Returns its answer and the line that has it, unless the deadline comes first.
-    fn ask(&self, verb: &str, argument: &Value, deadline: Duration) -> Option<(Printed, String)> {
+    /// Sends a request. Returns its answer, unless the deadline comes first.
+    fn ask(&self, verb: &str, argument: &Value, deadline: Duration) -> Option<Printed> {
         let world = &self.run.world;
         let id = self.mailbox(|it| {
             (it.sent, it.answer) = (it.sent + 1, None);
@@ -148,12 +175,13 @@ impl Caller for ClientProgram {
         let (world, nodes) = (&self.run.world, self.nodes.advance());
         // A start is costly, so a program is replaced only once it owes two answers.
         if !world.is_running(self.host) || self.mailbox(|it| it.answered + 2 <= it.sent) {
+            self.run.note_reads(self.host);
             world.kill(self.host);
             self.mailbox(|it| it.answered = it.sent);
             world.start_client(self.host, command(&self.clients.program, self.host));
         }
         let names: Vec<String> = nodes.iter().map(Node::to_string).collect();
-        match self.ask("connect", &json!(names), deadline).ok_or(TIMED_OUT)?.0 {
+        match self.ask("connect", &json!(names), deadline).ok_or(TIMED_OUT)? {
             Printed::Ok(_) => self.is_connected = true,
             Printed::Fail(error) | Printed::Unknown(error) => return Err(error),
         }
@@ -176,19 +204,17 @@ impl Caller for ClientProgram {
         };
         let error = match self.ask(verb, argument, deadline) {
             None => TIMED_OUT.to_owned(),
-            Some((Printed::Unknown(error), _)) => error,
-            Some((Printed::Fail(_), _)) => return Answer::DidNotHappen,
-            Some((Printed::Ok(result), line)) => match reply(self.clients.model, verb, result) {
-                Ok(reply) => return Answer::Ok(reply),
-                Err(wanted) => {
-                    let (host, line) = (self.host, quote(&line));
-                    let problem = format!(
-                        "the client {host} printed `{line}`: the result of `{verb}` must be {wanted}"
-                    );
-                    self.run.record_misuse(problem.clone());
-                    problem
-                }
-            },
+            Some(Printed::Unknown(error)) => error,
+            Some(Printed::Fail(_)) => return Answer::DidNotHappen,
+            Some(Printed::Ok(result)) => {
+                let impossible = |wanted| Reply {
+                    text: cut(&result.to_string(), TEXT_CHARS),
+                    value: Box::new(Impossible { wanted }),
+                };
+                return Answer::Ok(
+                    reply(self.clients.model, verb, &result).unwrap_or_else(impossible),
+                );
+            }
         };
         self.is_connected = false;
         Answer::Unknown(error)

@@ -1,7 +1,7 @@
 //! Checks that no process panics, and that each exit reports a fault that its own process has met.
 
 use mettle_excuses::Failure;
-use mettle_excuses::table::{EXIT_BUGGIFY, EXIT_DAMAGE, EXIT_NO_SPACE};
+use mettle_excuses::table::{EXIT_BUGGIFY, EXIT_DAMAGE, EXIT_FAILED_OPEN, EXIT_NO_SPACE};
 use mettle_faults::exits::{DiskError, Ending, FatalMessage, Output, reported_disk_error};
 use mettle_libc::{Event, Exit, ExitStatus};
 use mettle_plans::impairment::Impairment::{Inconsistent, NoSpace, ReadDamage, Wiped};
@@ -35,6 +35,8 @@ pub(super) struct Process {
     earlier_errors: Vec<u64>,
     /// When a `buggify!` in it last returned true (ns).
     pub(super) buggified_ns: Option<u64>,
+    /// Whether the disk has failed its system call `open`.
+    pub(super) has_failed_open: bool,
 }
 
 impl Run {
@@ -153,6 +155,7 @@ impl Run {
         });
         let candidates = [
             disk_error.map(|excuse| (excuse, message)),
+            process.has_failed_open.then_some((&EXIT_FAILED_OPEN, message)),
             is_damaged.then_some((&EXIT_DAMAGE, message)),
             is_buggified.then_some((&EXIT_BUGGIFY, NO_EXIT)),
         ];

@@ -45,9 +45,10 @@ mod triggers;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use mettle_libc::{Config, Escape, LogLine, Totals, World};
+use mettle_libc::{Config, Escape, LogLine, RealTimeLimit, Totals, World};
 use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
+use mettle_sweep::child::NOTICE;
 use mettle_world::member::Member;
 use mettle_world::stream::Streams;
 use mettle_world::trace::Trace;
@@ -62,6 +63,9 @@ pub(crate) use state::State;
 
 /// The real time for which simulated time may stand still.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The real time that a run may take by default.
+const REAL_TIME_LIMIT: Duration = Duration::from_mins(10);
 
 /// A run in progress. Clones share the same state.
 #[derive(Clone)]
@@ -109,6 +113,16 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
         world.delay(delays);
         Run { world, plan, system, site, budget, state: shared }.main()
     };
+    RealTimeLimit {
+        limit: job.rules.real_time_ns.map_or(REAL_TIME_LIMIT, Duration::from_nanos),
+        prefix: format!("{NOTICE}seed {} is slow: ", job.plan.seed),
+        remedy: if job.rules.settings.is_some() {
+            "`--max-run-seconds` raises the limit"
+        } else {
+            "`.real_time_limit()` raises the limit"
+        },
+    }
+    .set();
     let (totals, log) = World::run(config, STALL_TIMEOUT, main)?;
     let state = std::mem::take(&mut *state.lock().unwrap_or_else(PoisonError::into_inner));
     Ok(Ended { state, totals, log })
@@ -148,6 +162,7 @@ impl Run {
         }
         self.until(self.plan.duration_ns, |_| false).await;
         self.await_progress().await;
+        self.check_flushed();
         self.report_panics();
         self.count_disk_effects();
         self.collect_stacks();

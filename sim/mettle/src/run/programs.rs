@@ -67,6 +67,11 @@ impl Run {
                     state.quoted = Some(host);
                 }
             }
+            Notice::FailedOpen => {
+                if let Some(member) = host.member() {
+                    self.state().node(member).process.has_failed_open = true;
+                }
+            }
             Notice::Stuck(place) => _ = STUCK.set(place),
             _ => {}
         }

@@ -147,7 +147,8 @@ impl Sim {
     }
 
     /// Lets each seed draw its own mix of these kinds of faults, separated by commas. An empty list means no faults.
-    /// The default has partitions, slow links and disks, pauses, kills and power losses.
+    /// The default has partitions, slow links and disks, pauses, kills and power losses. `all` adds disk errors, full
+    /// disks, clock faults and graceful stops.
     pub fn faults(mut self, kinds: &str) -> Sim {
         self.0.source = Source::Faults(kinds.to_owned());
         self
@@ -339,10 +340,29 @@ impl Sim {
         self
     }
 
-    /// Assumes that a torn write leaves each byte either old or new, as SQLite and redb do. By default it may also
-    /// fill a whole sector with garbage, including bytes that were already synced.
+    /// Assumes that a torn write leaves each byte either old or new, as SQLite and redb do. That is the default, except
+    /// for a saved plan that was made with garbage.
     pub fn powersafe_overwrite(mut self) -> Sim {
         self.0.system.rules.has_powersafe_overwrite = true;
+        self.0.has_garbage = Some(false);
+        self
+    }
+
+    /// Lets a torn write fill a whole sector with garbage, including bytes that were already synced.
+    pub fn garbage_sectors(mut self) -> Sim {
+        self.0.system.rules.has_powersafe_overwrite = false;
+        self.0.has_garbage = Some(true);
+        self
+    }
+
+    /// Sets the real time after which a run ends without a verdict. The default is ten minutes.
+    ///
+    /// # Panics
+    ///
+    /// If the time is zero, or more than an hour.
+    #[track_caller]
+    pub fn real_time_limit(mut self, limit: Duration) -> Sim {
+        self.0.system.rules.real_time_ns = Some(limit_ns("real_time_limit", limit));
         self
     }
 

@@ -123,22 +123,24 @@ pub(super) fn standalone_grammar() -> Command {
             .value_parser(value_parser!(PathBuf)),
     ];
     let file = |arg: Arg| arg.value_name("FILE").help("The system file, such as redis.toml");
-    let run =
-        Command::new("run").about("Run a system file with one seed, and write a report").args([
+    let run = Command::new("run")
+        .about("Run a system file with one seed, and write a report")
+        .args([
             file(path("REPORT", "").required(true)),
             option("seed", "N", "The seed [default: 0, or that of the plan]")
                 .value_parser(value_parser!(u64)),
             option("known", "FILE", "Count the failures that this file lists, instead of failing")
                 .value_parser(value_parser!(PathBuf)),
             option("report-dir", "DIR", REPORT_DIR).value_parser(value_parser!(PathBuf)),
-        ]);
+        ])
+        .args(run_options());
     let sweep = sweep()
         .about("Run a system file with many seeds, and shrink the first failure")
         .mut_arg("REPORT", file)
         .mut_arg("report-dir", |arg| arg.help(REPORT_DIR))
         .mut_arg("seeds", |arg| {
             arg.required_unless_present(clap::builder::Resettable::Reset)
-                .help("Seeds and ranges, such as 0..100 (100 excluded) or 3,9 [default: 0..10]")
+                .help("Seeds and ranges, such as 0..100 (100 excluded) or 3,9 [default: from 0 for a minute, at least ten]")
         });
     let of_reports = grammar()
         .get_subcommands()
@@ -161,6 +163,23 @@ pub(super) fn standalone_grammar() -> Command {
         .mut_subcommand("known", |it| {
             it.about("Print a draft of the entry that makes the failure a known one, for `--known`")
         })
+}
+
+/// Returns the options that change each run.
+fn run_options() -> [Arg; 2] {
+    [
+        option(
+            "faults",
+            "KINDS",
+            "Draw these kinds of fault instead, such as kill,sync_error; `all` has every kind that damages no data",
+        ),
+        option(
+            "max-run-seconds",
+            "S",
+            "End a run without a verdict after this much real time [default: 600]",
+        )
+        .value_parser(value_parser!(u64).range(1..=1_000_000)),
+    ]
 }
 
 fn setting(text: &str) -> Result<(String, String), &'static str> {
@@ -207,6 +226,7 @@ fn sweep() -> Command {
             )
             .value_parser(file_system),
         ])
+        .args(run_options())
 }
 
 fn node(text: &str) -> Result<u32, &'static str> {

@@ -139,10 +139,12 @@ impl Runner {
 
     /// Reads a report's plan and verdict, and adopts its options.
     fn read(&mut self, report: &Path) -> Result<(Plan, Verdict), Problem> {
-        match Rules::of_report(report).map_err(Problem::Error)? {
-            Some(rules) => self.test.system.rules = rules,
-            None => self.test.system.rules.file_system = FileSystem::Posix,
-        }
+        let rules = &mut self.test.system.rules;
+        *rules = Rules::of_report(report).map_err(Problem::Error)?.unwrap_or_else(|| Rules {
+            file_system: FileSystem::Posix,
+            has_powersafe_overwrite: self.test.has_garbage == Some(false),
+            ..rules.clone()
+        });
         self.read_files(report)
     }
 

@@ -72,6 +72,10 @@ pub(crate) struct Test {
     pub(crate) known: Option<PathBuf>,
     /// The profile, if the test names one.
     pub(crate) file_system: Option<FileSystem>,
+    /// Whether a torn sector may hold garbage, if the test says so.
+    pub(crate) has_garbage: Option<bool>,
+    /// The variables of a system file that none of its texts uses.
+    pub(crate) unused_variables: Vec<String>,
     pub(crate) options: Options,
     pub(crate) search: Search,
 }
@@ -115,6 +119,8 @@ impl Test {
             saved_plan: None,
             known: None,
             file_system: None,
+            has_garbage: None,
+            unused_variables: Vec::new(),
             options: Options::new(),
             search: Search::default(),
         }

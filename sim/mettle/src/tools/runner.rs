@@ -6,13 +6,15 @@ use std::process::Output;
 
 use mettle_checker::display::abridged;
 use mettle_reports::program::{CALLER_DIRECTORY, Program};
+use mettle_scenarios::time::SECOND;
 use mettle_scenarios::{Plan, Scenario, seeds};
 use mettle_sweep::child::{self, Cost, Forward};
 
+use super::arguments::Arguments;
 use super::{Problem, Test, say};
 use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER};
-use crate::known;
-use crate::{saved, scenario, system_file};
+use crate::scenario::Source;
+use crate::{fault_list, known, saved, scenario, system_file};
 
 /// How much of a crashed child's standard error is shown, in characters.
 const STDERR_CHARS: usize = 4000;
@@ -78,12 +80,42 @@ impl Runner {
                 .map_err(Problem::Error)?;
             // A plan's own duration includes its quiet period.
             test.system.rules.buggify_ns = test.system.rules.buggify_ns.min(scenario.duration_ns);
+            let names_garbage = test.source.list().is_some_and(fault_list::has_garbage);
+            test.system.rules.has_powersafe_overwrite = !test.has_garbage.unwrap_or(names_garbage);
             Plans::Drawn(Box::new(scenario))
         };
         test.system.rules.known =
             test.known.as_deref().map(known::load).transpose().map_err(Problem::Error)?;
         test.system.rules.file_system = test.file_system.unwrap_or(test.system.rules.file_system);
         Ok(Runner { test, plans, name, program, directory, jobs: mettle_sweep::pool::cores() })
+    }
+
+    /// Applies `--faults` and `--max-run-seconds`.
+    pub(super) fn with_run_options(mut self, arguments: &Arguments) -> Result<Runner, Problem> {
+        let rules = &mut self.test.system.rules;
+        let seconds = arguments.get::<u64>("max-run-seconds");
+        rules.real_time_ns = seconds.map(|seconds| seconds * SECOND).or(rules.real_time_ns);
+        let Some(list) = arguments.get::<String>("faults") else { return Ok(self) };
+        let Runner { mut test, name, program, directory, .. } = self;
+        let kinds = fault_list::kinds(&list);
+        let kinds = kinds.map_err(|error| Problem::Error(format!("in `--faults`: {error}")))?;
+        if kinds.is_empty() {
+            return Err(Problem::error(
+                "`--faults` names no kind of fault: write `all`, or a list",
+            ));
+        }
+        if test.saved_plan.is_some() {
+            return Err(Problem::error("a saved plan has its own faults: remove `--faults`"));
+        }
+        // This also replaces the list of a scenario's own `[swarm]`.
+        test.options.insert("swarm.only", format!("{kinds:?}"));
+        test.has_garbage = fault_list::has_garbage(&list).then_some(true).or(test.has_garbage);
+        match &mut test.source {
+            Source::Faults(own) => *own = list,
+            Source::SystemFile(_, own) => *own = Some(list),
+            Source::Scenario(_) => {}
+        }
+        Runner::of(test, name, program, directory)
     }
 
     pub(super) fn with_seeds_from_environment(mut self) -> Result<Runner, Problem> {

@@ -16,7 +16,6 @@ use super::{Problem, Summary, Test, child, from_file, say, sweep_command};
 use crate::job::CHILD;
 use crate::report::{TOOL, commands};
 use crate::rules::Rules;
-use crate::scenario;
 
 /// The main function of `mettle`. Returns its exit code.
 #[doc(hidden)]
@@ -33,7 +32,8 @@ pub fn mettle_command() -> u8 {
     match &*arguments.verb {
         "run" => {
             let seed = arguments.get("seed");
-            return finish(of_file(&arguments).and_then(|runner| runner.run_once(seed)));
+            let runner = of_file(&arguments).and_then(|runner| runner.with_run_options(&arguments));
+            return finish(runner.and_then(|runner| runner.run_once(seed)));
         }
         "sweep" => return sweep_command::sweep(of_file(&arguments), &arguments),
         "merge" => return sweep_command::merge(&arguments),
@@ -100,6 +100,13 @@ fn runner(file: &Path, test: Test, reports: Option<PathBuf>) -> Result<Runner, P
 fn of_file(arguments: &Arguments) -> Result<Runner, Problem> {
     let file = arguments.report();
     let mut test = load(&file, arguments.settings())?;
+    for name in &test.unused_variables {
+        let unused = format!("no text of {} has the placeholder `{{{name}}}`", file.display());
+        if arguments.settings().contains_key(name) {
+            return Err(Problem::Error(format!("`--set {name}=…` would have no effect: {unused}")));
+        }
+        say(&format!("warning: the variable `{name}` has no effect: {unused}"));
+    }
     (test.saved_plan, test.known) = (arguments.get("plan"), arguments.get("known"));
     runner(&file, test, arguments.get("report-dir"))
 }
@@ -114,10 +121,7 @@ impl Runner {
         let report = self.directory.join(name);
         let judged = self.report(plan, &report)?;
         let Some(finding) = judged.verdict.findings.first() else {
-            let mut summary = Summary::new(
-                &self.name,
-                scenario::ignored_keys(&self.test.source).map_err(Problem::Error)?,
-            );
+            let mut summary = Summary::new(self)?;
             summary.add(&judged.verdict);
             if summary.faults == 0 {
                 say("warning: no fault fired");

@@ -4,20 +4,29 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use mettle_checker::display::count;
+use mettle_kinds::ProcessState;
+use mettle_libc::DATA_DIR;
 use mettle_probes::hook::{Kind, Site, sites};
 use mettle_reports::sweep::KnownRuns;
 use mettle_reports::verdict::{NOT_CHECKED, Status, Verdict};
+use mettle_scenarios::fault;
+use mettle_sweep::driver::Objection;
 use mettle_sweep::known;
 
-use super::Test;
+use super::runner::{Plans, Runner};
+use super::{Problem, Test};
 use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
 use crate::verdict::{
     ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, PUBLISHED, RESTARTS, SYNCS,
     THREAD_SWITCHES, WAIVED,
 };
+use crate::{fault_list, scenario};
 
 /// Maximum number of sites other than `sometimes!` that are listed as never reached.
 const SHOWN_SITES: usize = 5;
+
+/// A sweep in which fewer than one of this many operations succeed does not pass.
+const CALLS_PER_SUCCESS_MAX: u64 = 10;
 
 /// The totals of a test's runs, all of which passed. It displays as one line.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -60,6 +69,10 @@ pub struct Summary {
     /// A hash of all events of all runs. It is the same for the same program and seeds.
     pub hash: u128,
     test: String,
+    /// Whether the scenario asks for faults.
+    names_faults: bool,
+    /// How the user gets the families of fault that were not drawn. `None` if the plan is not drawn from a list.
+    draws_all: Option<&'static str>,
     planned_faults: u64,
     /// How often each planned kind of fault has fired.
     fired: BTreeMap<String, u64>,
@@ -77,8 +90,29 @@ pub struct Summary {
 }
 
 impl Summary {
-    pub(super) fn new(test: &str, ignored_keys: Vec<String>) -> Summary {
-        Summary { test: test.to_owned(), ignored_keys, unreached: sites(), ..Summary::default() }
+    pub(super) fn new(runner: &Runner) -> Result<Summary, Problem> {
+        let Runner { test, name, .. } = runner;
+        let summary = Summary { test: name.clone(), unreached: sites(), ..Summary::default() };
+        let Plans::Drawn(scenario) = &runner.plans else {
+            let ignored_keys = test.options.keys().map(ToString::to_string).collect();
+            return Ok(Summary { ignored_keys, ..summary });
+        };
+        let swarm = scenario.swarm.as_ref().filter(|swarm| swarm.faults.most() > 0);
+        let is_system_file = test.system.rules.settings.is_some();
+        let draws_all = if is_system_file { "`--faults all`" } else { "`.faults(\"all\")`" };
+        Ok(Summary {
+            names_faults: swarm.is_some() || !scenario.faults.is_empty(),
+            draws_all: swarm.map(|_| draws_all),
+            ignored_keys: scenario::ignored_keys(&test.source).map_err(Problem::Error)?,
+            ..summary
+        })
+    }
+
+    /// Names the families of fault that no run has drawn.
+    pub(super) fn not_drawn(&self) -> Option<String> {
+        let families = fault_list::families_without(|kind| self.fired.contains_key(kind));
+        let draws_all = self.draws_all.filter(|_| !families.is_empty())?;
+        Some(format!("not drawn: {} ({draws_all} has them)", families.join(", ")))
     }
 
     /// Describes each `sometimes!` and `buggify!` of the program that was true in no run, and each `always!` and
@@ -144,7 +178,45 @@ impl Summary {
 
     /// Returns why the runs prove too little: their faults or checks never happened, or a known failure hid too much.
     /// A merge does not know the test.
-    pub(super) fn objection(&self, test: Option<&Test>) -> Option<String> {
+    pub(super) fn objection(&self, test: Option<&Test>) -> Option<Objection> {
+        let error = self.error(test).map(Objection::Error);
+        error.or_else(|| self.lack_of_evidence().map(Objection::Unknown))
+    }
+
+    /// Returns why the faults or the operations have tested nothing, although they happened.
+    fn lack_of_evidence(&self) -> Option<String> {
+        let calls = self.operations + self.refused + self.unknown;
+        if self.names_faults && self.planned_faults == 0 {
+            Some("nothing was tested: no run planned a fault, because the named kinds need other nodes or processes".to_owned())
+        } else if self.faults > 0 && self.effective_faults == 0 && !self.has_crashed() {
+            let hint = if self.syncs == 0 {
+                format!("; no file under {DATA_DIR} was synced")
+            } else {
+                String::new()
+            };
+            Some(format!(
+                "nothing was tested: {} fired, but none had an effect{hint}",
+                count(self.faults as usize, "fault")
+            ))
+        } else if self.operations * CALLS_PER_SUCCESS_MAX < calls {
+            let Summary { operations, refused, unknown, .. } = self;
+            Some(format!(
+                "too little was tested: only {operations} of {calls} operations succeeded; {refused} were refused, and {unknown} have an unknown outcome"
+            ))
+        } else {
+            None
+        }
+    }
+
+    /// A crash tests the recovery, even if it loses no data.
+    fn has_crashed(&self) -> bool {
+        let is_crash = |word: &str| {
+            fault::named(word).is_some_and(|(_, kind)| kind.meanwhile == ProcessState::Down)
+        };
+        self.fired.iter().any(|(word, times)| *times > 0 && is_crash(word))
+    }
+
+    fn error(&self, test: Option<&Test>) -> Option<String> {
         if self.runs == 0 {
             return Some("nothing was tested: no run began within the time limit".to_owned());
         }
@@ -214,6 +286,9 @@ impl fmt::Display for Summary {
         if !idle.is_empty() {
             write!(f, "; never fired: {}", idle.join(", "))?;
         }
+        if let Some(not_drawn) = self.not_drawn() {
+            write!(f, "; {not_drawn}")?;
+        }
         if let Some(excuses) = mettle_excuses::listed(&self.excuses) {
             write!(f, "; excused: {excuses}")?;
         }
@@ -235,5 +310,30 @@ impl fmt::Display for Summary {
                 write!(f, "; {note}")
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tenth_of_the_operations_must_succeed() {
+        let lack = |refused, unknown| {
+            Summary { operations: 10, refused, unknown, ..Summary::default() }.lack_of_evidence()
+        };
+        assert_eq!(lack(45, 45), None);
+        assert!(lack(91, 0).is_some_and(|why| why.contains("91 were refused")));
+        assert!(lack(0, 91).is_some());
+    }
+
+    #[test]
+    fn a_crash_is_evidence_even_if_it_loses_nothing() {
+        let lack = |kind: &str| {
+            Summary { faults: 1, fired: [(kind.to_owned(), 1)].into(), ..Summary::default() }
+                .lack_of_evidence()
+        };
+        assert_eq!(lack("power_loss"), None);
+        assert!(lack("sync_error").is_some());
     }
 }

@@ -14,8 +14,8 @@ use mettle_sweep::{Interrupt, Outcome, RunRecord, SampleRate, command_line};
 use super::runner::{Plans, Runner};
 use super::seed_runs::SeedRuns;
 use super::{Problem, Summary, Test, groups, say};
+use crate::planner;
 use crate::report::{commands, tool, write_program};
-use crate::{planner, scenario};
 
 /// Sums the runs that pass.
 pub(super) struct Reviewer<'a> {
@@ -30,7 +30,7 @@ impl<'a> Reviewer<'a> {
         Reviewer { test, passed, passed_before: BTreeMap::new() }
     }
 
-    fn objection(&self) -> Option<String> {
+    fn objection(&self) -> Option<Objection> {
         self.passed.objection(self.test).filter(|_| self.passed_before.is_empty())
     }
 }
@@ -50,8 +50,8 @@ impl Review for Reviewer<'_> {
         let unreached = (!unreached.is_empty() && self.passed.runs > 0)
             .then(|| format!("never reached: {}", unreached.join(", ")));
         Remarks {
-            objections: self.objection().map(Objection::Error).into_iter().collect(),
-            lines: unreached.into_iter().collect(),
+            objections: self.objection().into_iter().collect(),
+            lines: self.passed.not_drawn().into_iter().chain(unreached).collect(),
             sections: table_sections(&summary.coverage),
         }
     }
@@ -116,14 +116,7 @@ impl Runner {
             flags.same = SampleRate::ALL;
         }
         let shrink_for = flags.shrink_for.unwrap_or(search.shrink_for);
-        let (first_seed, ignored) = match &self.plans {
-            Plans::Drawn(_) => {
-                (None, scenario::ignored_keys(&self.test.source).map_err(Problem::Error)?)
-            }
-            Plans::Saved(plan) => {
-                (Some(plan.seed), self.test.options.keys().map(ToString::to_string).collect())
-            }
-        };
+        let first_seed = if let Plans::Saved(plan) = &self.plans { Some(plan.seed) } else { None };
         let driver = Driver {
             flags: &flags,
             inputs: vec![Input { name: self.name.clone(), weight: None }],
@@ -136,10 +129,13 @@ impl Runner {
         };
         let stops_at_failure = flags.max_failures == Some(1);
         let runs = SeedRuns::new(self, repro, shrink_for, stops_at_failure);
-        let mut reviewer = Reviewer::new(Some(&self.test), Summary::new(&self.name, ignored));
+        let mut reviewer = Reviewer::new(Some(&self.test), Summary::new(self)?);
         let finished = driver.run(&runs, &mut reviewer, progress).map_err(Problem::Error)?;
         let details = if finished.groups.is_empty() {
-            Some(reviewer.objection().map_or(Ok(reviewer.passed), |why| Err(Problem::Error(why))))
+            Some(match reviewer.objection() {
+                Some(Objection::Error(why) | Objection::Unknown(why)) => Err(Problem::Error(why)),
+                None => Ok(reviewer.passed),
+            })
         } else {
             groups::problem(&finished, &runs, &reviewer.passed_before, !stops_at_failure).map(Err)
         };

@@ -31,7 +31,12 @@ impl Progress for Terminal {
     fn status(&self, done: u64, all: u64, text: &str) {
         let mut terminal = std::io::stderr();
         if terminal.is_terminal() {
-            let status = if all == 0 { String::new() } else { format!("{done}/{all}: {text}\r") };
+            let status = match all {
+                0 => String::new(),
+                // A time limit ends such a sweep.
+                100_000.. => format!("{text}\r"),
+                _ => format!("{done}/{all}: {text}\r"),
+            };
             let _ = write!(terminal, "\x1b[K{status}");
         }
     }
@@ -42,8 +47,11 @@ pub(super) fn sweep(runner: Result<Runner, Problem>, arguments: &Arguments) -> u
     let mut flags = SweepFlags::of(&arguments.values);
     flags.resolve(program::resolve);
     let is_json = flags.output.json;
-    let swept = runner.and_then(|mut runner| {
+    let mut is_default_length = false;
+    let swept = runner.and_then(|runner| {
+        let mut runner = runner.with_run_options(arguments)?;
         let repro = runner.adopt(arguments, &mut flags)?;
+        is_default_length = flags.is_default_length;
         runner.sweep_with(flags, &repro, &Terminal)
     });
     let Ok(Swept { finished, details }) = swept.inspect_err(|problem| say(&problem.to_string()))
@@ -55,11 +63,22 @@ pub(super) fn sweep(runner: Result<Runner, Problem>, arguments: &Arguments) -> u
         Ok(summary) => (Some(summary.to_string()), None),
         Err(problem @ Problem::Failed(_)) => (Some(problem.to_string()), Some(problem.exit_code())),
         Err(problem) => {
-            say(&problem.to_string());
-            (None, Some(problem.exit_code()))
+            // Without a failure, the driver tells a lack of evidence from an error.
+            let is_unknown = finished.groups.is_empty() && finished.exit_code != EXIT_ERROR;
+            match problem {
+                Problem::Error(why) if is_unknown => {
+                    say(&format!("the result is unknown: {why}"));
+                    (None, None)
+                }
+                problem => {
+                    say(&problem.to_string());
+                    (None, Some(problem.exit_code()))
+                }
+            }
         }
     };
-    let lines = text.iter().chain(&finished.footer).map(String::as_str);
+    let seeds = is_default_length.then(|| format!("seeds {}", finished.summary.seeds));
+    let lines = text.iter().chain(&seeds).chain(&finished.footer).map(String::as_str);
     let own_code = show(&finished, lines, is_json);
     code.filter(|_| finished.errors.is_empty()).unwrap_or(own_code)
 }
@@ -113,6 +132,9 @@ impl Runner {
             settings
                 .map(|(name, value)| format!("--set {}", shell_word(&format!("{name}={value}")))),
         );
+        options.extend(
+            arguments.get::<String>("faults").map(|list| format!("--faults {}", shell_word(&list))),
+        );
         let own_options = options.len();
         if let Some(profile) = arguments.get::<FileSystem>("file-system") {
             rules.file_system = profile;
@@ -129,9 +151,7 @@ impl Runner {
         self.directory = flags.output.report_dir.clone().unwrap_or_else(|| self.directory.clone());
         let is_system_file = rules.settings.is_some();
         let is_open_ended = flags.hours.is_some() || (flags.fresh && flags.max_seconds.is_some());
-        if is_system_file && !is_open_ended {
-            flags.seeds.get_or_insert_with(|| (0..10).into());
-        }
+        flags.is_default_length = is_system_file && !is_open_ended && flags.seeds.is_none();
         let file: PathBuf =
             if is_system_file { self.system_file() } else { self.directory.clone() };
         let plan = self.test.saved_plan.as_deref().filter(|_| is_system_file);

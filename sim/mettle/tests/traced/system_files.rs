@@ -92,7 +92,87 @@ fn shards_resume_and_merge_and_a_second_night_has_seen_the_failure() {
 #[test(needs(PTRACE))]
 fn a_malformed_answer_is_quoted() {
     run("unparsed", &[IDLE, &clients("oops")], 4, &["the client c1 printed `{", "oops}`"]);
-    run("mistyped", &[IDLE, &clients(r#""ok":"x""#)], 4, &["`get` must be a number, or null"]);
+}
+
+#[test(needs(PTRACE))]
+fn an_impossible_value_is_a_violation() {
+    let parts = ["linearizability: a reply is impossible", "returned -5, but must return a value"];
+    run("negative", &[IDLE, &clients(r#""ok":-5"#)], 1, &parts);
+}
+
+#[test(needs(PTRACE))]
+fn a_client_that_prints_nothing_is_told_to_flush() {
+    let project = |name, script| {
+        Project::new(
+            name,
+            "faults = []",
+            &[
+                IDLE,
+                &shell("[clients]\ncount = 1", script),
+                "[[script]]\nphase = 'final'\ncommand = ['true']",
+            ],
+        )
+    };
+    project("unflushed", "while read line; do :; done").prints("run s.toml", 4, &["flush"]);
+    // This one may be waiting for the server.
+    project("blocked", "read line; sleep 99").prints("run s.toml", 2, &["cannot connect"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_sweep_whose_faults_tested_nothing_does_not_pass() {
+    let script = shell("[[script]]\nphase = 'final'", "true");
+    let project = Project::new("evidence", "faults = ['kill']", &[IDLE, &script]);
+    let sweep = |faults: &str, code, parts: &[&str]| {
+        project.prints(format!("sweep s.toml --seeds 0..3 {faults}").trim_end(), code, parts);
+    };
+    sweep("", 0, &["not drawn: network faults, delays", "`--faults all`"]);
+    sweep("--faults sync_error", 3, &["none had an effect", "no file under /data"]);
+    sweep("--faults partition", 3, &["no run planned a fault"]);
+    sweep("--faults kil", 4, &["did you mean `kill`?"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_failed_open_explains_only_a_bad_descriptor() {
+    let run = |name, work: &str, message: &str, code, part| {
+        let script = format!(
+            "exec 3>file 2>/dev/null; i=0; while {work}; do i=$((i+1)); sleep 0.05; done; echo {message}; exit 1"
+        );
+        let fault = "[[fault]]\nkind = 'write_error'\ntarget = 'm1'\nat = '300ms'\nfor = '200ms'\n";
+        let tables =
+            [&*shell("[[role]]", &script), &shell("[[script]]\nphase = 'final'", "true"), fault];
+        Project::new(name, "", &tables).prints("run s.toml", code, &[part]);
+    };
+    let excuse = mettle_excuses::table::EXIT_FAILED_OPEN.name;
+    run("unopened", "true >file$i", "fatal: Bad file descriptor", 0, excuse);
+    run("unopened-other", "true >file$i", "fatal: no quorum", 1, "no_exit");
+    run("opened", "head -c 9999 /dev/zero >&3", "fatal: Bad file descriptor", 1, "no_exit");
+}
+
+#[test(needs(PTRACE))]
+fn a_setting_that_nothing_uses_is_an_error() {
+    let script = shell("[[script]]\nphase = 'final'", "true {mdoe}");
+    let project = Project::new("unused", "faults = []\nvariables.mode = 'a'", &[IDLE, &script]);
+    project.prints("run s.toml --set mode=b", 4, &["`--set mode=…` would have no effect"]);
+    project.prints("run s.toml", 0, &["warning: the variable `mode` has no effect"]);
+}
+
+#[test(needs(PTRACE))]
+fn a_slow_run_names_its_busy_thread_and_ends() {
+    let role = shell("[[role]]", "while :; do echo >/dev/null; done");
+    let project = Project::new("slow", "faults = []", &[&role]);
+    project.prints("run s.toml --max-run-seconds 1", 4, &["too slow", "busiest is", "sh` on m1"]);
+}
+
+#[test(needs(PTRACE), slow)]
+fn endless_output_names_its_node() {
+    run("endless", &["[[role]]\ncommand = ['yes']"], 4, &["m1: it printed more than 64 MiB"]);
+}
+
+#[test(needs(PTRACE), slow)]
+fn a_sweep_without_seeds_runs_for_a_minute_and_prints_their_range() {
+    let script = shell("[[script]]\nphase = 'final'", "true");
+    let project = Project::new("minute", "faults = []", &[IDLE, &script]);
+    project.prints("sweep s.toml --jobs 1", 0, &["for a minute, at least 10", "\nseeds 0.."]);
 }
 
 #[test(needs(PTRACE))]

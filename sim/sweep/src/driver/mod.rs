@@ -23,6 +23,7 @@ mod tally;
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::time::Duration;
 
 use crate::flags::SweepFlags;
 use crate::{Interrupt, Limits, Order, RunRecord, Sweep, count};
@@ -40,6 +41,10 @@ use tally::Tally;
 
 /// The exit code of a command that has no verdict.
 pub const EXIT_ERROR: u8 = 4;
+
+/// The length of a sweep that names no seeds.
+const DEFAULT_TIME: Duration = Duration::from_mins(1);
+const DEFAULT_LEAST_SEEDS: u64 = 10;
 
 /// What a sweep tests.
 pub trait Subject: Sync {
@@ -164,11 +169,15 @@ impl Driver<'_> {
     fn announcement(&self, schedule: &Schedule<'_>, runs: u64) -> String {
         let hours = self.flags.hours.map(|hours| format!(" or {hours} h"));
         let time = hours.or(self.flags.max_seconds.map(|seconds| format!(" or {seconds} s")));
+        let length = if self.flags.is_default_length {
+            let first = schedule.seeds.span().start;
+            format!("from {first} for a minute, at least {DEFAULT_LEAST_SEEDS}")
+        } else {
+            format!("{}, {}", schedule.seeds, count(runs, "run"))
+        };
         format!(
-            "sim=on {}, seeds {}, {}{}, {} at a time",
+            "sim=on {}, seeds {length}{}, {} at a time",
             count(self.inputs.len() as u64, "scenario"),
-            schedule.seeds,
-            count(runs, "run"),
             time.unwrap_or_default(),
             self.flags.jobs(),
         )
@@ -183,9 +192,13 @@ impl Driver<'_> {
         progress: &dyn Progress,
     ) -> Result<(), String> {
         let (flags, inputs) = (self.flags, &self.inputs);
-        let limits = Limits::start(flags.time_limit())
+        let mut limits = Limits::start(flags.time_limit())
             .with_interrupt(self.interrupt.clone())
             .with_max_failures(flags.max_failures);
+        if flags.is_default_length {
+            let least_runs = DEFAULT_LEAST_SEEDS.saturating_sub(books.tally.done);
+            limits = limits.with_usual_time(DEFAULT_TIME, least_runs);
+        }
         limits.add_failures(books.tally.failed());
         let queue = ShrinkQueue::new(flags.jobs());
         let all = books.tally.left();
@@ -223,7 +236,7 @@ impl Driver<'_> {
         let limit = Sweep { jobs, order, limits: &limits }.run(queue.between(runs), work, record);
         progress.status(0, 0, "");
         let Some(limit) = limit? else { return Ok(()) };
-        let stopped = Stopped::by(limit, flags);
+        let stopped = Stopped::by(limit, flags, &limits);
         books.tally.stop(stopped);
         books.checkpoint.as_mut().map_or(Ok(()), |writer| writer.stop(stopped))
     }

@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Limit;
 use crate::flags::SweepFlags;
+use crate::{Limit, Limits};
 
 /// The reason why a sweep stopped starting runs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -19,18 +19,21 @@ pub(super) enum Stopped {
     Hours(f64),
     /// The `--max-seconds` limit was reached.
     MaxSeconds(u64),
+    /// The command named no seeds, and its minute has passed.
+    DefaultTime,
 }
 
 impl Stopped {
     /// Returns whether the sweep has run for as long as it was asked to.
     pub(super) fn is_in_time(self) -> bool {
-        matches!(self, Stopped::Hours(_) | Stopped::MaxSeconds(_))
+        matches!(self, Stopped::Hours(_) | Stopped::MaxSeconds(_) | Stopped::DefaultTime)
     }
 
-    pub(super) fn by(limit: Limit, flags: &SweepFlags) -> Stopped {
+    pub(super) fn by(limit: Limit, flags: &SweepFlags, limits: &Limits) -> Stopped {
         match limit {
             Limit::Interrupt => Stopped::Asked,
             Limit::Failures(most) => Stopped::MaxFailures(most),
+            Limit::Time if !limits.left().is_zero() => Stopped::DefaultTime,
             Limit::Time => flags
                 .hours
                 .map_or(Stopped::MaxSeconds(flags.max_seconds.unwrap_or(0)), Stopped::Hours),
@@ -45,6 +48,7 @@ impl fmt::Display for Stopped {
             Stopped::MaxFailures(most) => write!(f, "by --max-failures {most}"),
             Stopped::Hours(hours) => write!(f, "by --hours {hours}"),
             Stopped::MaxSeconds(seconds) => write!(f, "by --max-seconds {seconds}"),
+            Stopped::DefaultTime => f.write_str("after the default of a minute"),
         }
     }
 }

@@ -30,7 +30,7 @@ pub struct Summary {
     #[serde(skip)]
     pub(super) unrun: Option<String>,
     /// The seeds that were run, in the syntax of `--seeds`.
-    pub(super) seeds: String,
+    pub seeds: String,
     /// The reason why the sweep stopped early, if it did.
     pub(super) stopped: Option<Stopped>,
     /// Number of runs that were repeated for `--same` with an identical result.

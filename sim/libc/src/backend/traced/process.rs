@@ -16,7 +16,7 @@ use mettle_world::host::Host;
 
 use super::agenda::{self, Due};
 use super::messages::Inbox;
-use crate::backend::{DELAYS, READABLE, inspect, lock, locked, output, threads};
+use crate::backend::{DELAYS, READABLE, busy, inspect, lock, locked, output, threads};
 use crate::command::{Command, Server};
 use crate::outcome::{Escape, Exit};
 use crate::raw::{self, message};
@@ -145,6 +145,7 @@ impl Process {
         if !lock().processes[self.id].is_running {
             return Ok(false);
         }
+        busy::runs(&lock(), self.future.latest_thread());
         self.due.clear();
         let waker = Waker::from(self.due.clone());
         let polled = Pin::new(&mut self.future).poll(&mut Context::from_waker(&waker));
