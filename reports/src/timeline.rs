@@ -180,4 +180,6 @@ pub enum Topic {
     Call,
     /// The stack that a member printed as it exited. Its text has several lines.
     Stack,
+    /// A thread was held while the others ran.
+    Hold,
 }

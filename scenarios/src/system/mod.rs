@@ -14,7 +14,7 @@ use program::MACHINE_KEYS;
 pub use program::Program;
 
 /// The keys that a system file has besides those of a scenario.
-pub const KEYS: [&str; 12] = [
+pub const KEYS: [&str; 13] = [
     "role",
     "clients",
     "script",
@@ -27,6 +27,7 @@ pub const KEYS: [&str; 12] = [
     "date",
     "recover_within",
     "stop_within",
+    "holds",
 ];
 /// What `allow` may list.
 pub const WAIVERS: [&str; 6] = ["errors", "escapes", "exits", "hangs", "panics", "standbys"];
@@ -57,6 +58,8 @@ pub struct SystemFile {
     pub recovery_ns: Option<u64>,
     /// The grace period of a `stop` fault (ns).
     pub stop_ns: Option<u64>,
+    /// Whether the seed holds threads.
+    pub holds_threads: bool,
     /// The variables that no text uses.
     pub unused_variables: Vec<String>,
 }
@@ -202,6 +205,7 @@ impl SystemFile {
             date: date(root, context)?,
             recovery_ns: limit(root, "recover_within")?,
             stop_ns: limit(root, "stop_within")?,
+            holds_threads: root.flag("holds")?.unwrap_or(true),
             unused_variables: context.unused.take().into_iter().collect(),
         })
     }

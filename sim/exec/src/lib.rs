@@ -33,4 +33,4 @@ pub use mettle_kernel::{Event, ExitStatus, Notice, Totals};
 pub use mettle_ptrace::Support;
 pub use process::{Escape, Process};
 #[cfg(feature = "symbols")]
-pub use symbols::find_functions;
+pub use symbols::{find_functions, functions_at};

@@ -30,6 +30,8 @@ mod supervisor;
 mod tasks;
 mod world;
 
+#[doc(hidden)]
+pub use backend::traced::functions_at;
 pub use command::{Command, Executables};
 pub use config::Config;
 #[doc(inline)]

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::task::Waker;
 use std::time::Duration;
 
+use mettle_kernel::holds::Holds;
 use mettle_kernel::scheduler::{Deadline, Wait};
 use mettle_kernel::{Event, ExitStatus, Kernel, Notice, Sys, Totals};
 use mettle_world::clock::{Clocks, WALL_START_NS};
@@ -117,6 +118,12 @@ impl World {
     /// Makes the threads of commands sleep before the computations at which equal runs got [stuck](Notice::Stuck).
     pub fn delay(&self, places: Vec<[u64; 2]>) {
         *backend::locked(&backend::DELAYS) = places;
+    }
+
+    /// Gives access to the holds of threads. `access` must not call the world.
+    #[doc(hidden)]
+    pub fn holds<T>(&self, access: impl FnOnce(&mut Holds) -> T) -> T {
+        access(&mut backend::lock().holds)
     }
 
     /// Sets what the wall clocks read at the start of the run, in seconds since the Unix epoch.

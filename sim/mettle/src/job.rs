@@ -7,6 +7,7 @@ use mettle_plans::shrink::FaultActivation;
 use mettle_reports::program::Program;
 use mettle_reports::verdict::{Finding, Verdict};
 use mettle_scenarios::Plan;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::stream::Fork;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -104,6 +105,8 @@ pub(crate) struct Aborted {
 pub(crate) struct Judged {
     pub(crate) verdict: Verdict,
     pub(crate) strikes: Vec<FaultActivation>,
+    /// The holds that a failed run has drawn, as entries for its plan.
+    pub(crate) holds: Vec<PlannedFault>,
     pub(crate) crashes: Vec<Crash>,
     /// The events just before and just after [`Output::around_ns`].
     pub(crate) events: [Vec<String>; 2],

@@ -13,6 +13,7 @@ use mettle_scenarios::time::SECOND;
 use mettle_world::disk::LossReport;
 
 use crate::history::line;
+use crate::holds;
 use crate::rules::{CONVERGE, NO_ERROR, NO_HANG};
 use crate::run::State;
 
@@ -21,7 +22,10 @@ const SHOWN_SITES: usize = 3;
 const SHOWN_LOSSES: usize = 3;
 const SHOWN_CHANGES: usize = 6;
 
-/// Returns the faults, exits and operations that led to a finding.
+/// A call may hang because of a hold that begins this long after it (ns).
+const HOLD_NS: u64 = SECOND / 20;
+
+/// Returns the faults, holds, exits and operations that led to a finding.
 pub(crate) fn lead_up(
     finding: &Finding,
     plan: &Plan,
@@ -36,7 +40,11 @@ pub(crate) fn lead_up(
     let mut events = course(finding, &state.timeline, &[]);
     events.extend(losses(finding, state));
     events.extend(silenced);
+    let found_ns = finding.at_ns.unwrap_or(state.timeline.end_ns);
+    let first_ns = evidence.clone().map(|row| row.call).fold(found_ns, u64::min);
+    let last_ns = evidence.clone().filter_map(|row| row.returned).fold(found_ns, u64::max);
     events.extend(evidence.map(operation));
+    events.extend(holds::lead_up(&state.holds, first_ns..last_ns + HOLD_NS));
     let mut buggified = Vec::from_iter(&state.sites.buggified);
     buggified.sort_by_key(|(_, last)| *last);
     events.extend(buggified.into_iter().rev().take(SHOWN_SITES).map(|(site, &(at_ns, host))| {

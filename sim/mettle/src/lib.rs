@@ -61,6 +61,7 @@ mod engine;
 mod executables;
 mod fault_list;
 mod history;
+mod holds;
 mod job;
 mod known;
 mod lead_up;

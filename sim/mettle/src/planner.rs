@@ -15,7 +15,7 @@ use crate::fault_list::require_supported;
 use crate::scenario::{NODES_MAX, PROBES, names_of, probes, require_topology};
 use crate::schedule::{append_quiet, prepend_quiet, steady_ns};
 use crate::system::System;
-use crate::{Draw, Role};
+use crate::{Draw, Role, holds};
 
 /// The clients slow down so that a quiet period has at most about this many operations.
 const QUIET_STEPS: u64 = 1000;
@@ -154,7 +154,9 @@ pub(crate) fn parse(file: &str, text: &str, system: &System) -> Result<Plan, Str
 
 fn validate(plan: &Plan, system: &System) -> Result<(), String> {
     require_topology(system, plan.members, plan.duration_ns)?;
-    plan.faults.iter().try_for_each(|planned| require_supported(planned.fault.word()))?;
+    let mut faults = plan.faults.iter().filter(|planned| !holds::is_hold(planned));
+    faults.try_for_each(|planned| require_supported(planned.fault.word()))?;
+    holds::validate(plan)?;
     for step in plan.tape.iter().flat_map(|tape| &tape.steps) {
         if !(1..100).contains(&step.name.client) {
             return Err(format!("operation {}: clients are numbered from 1 to 99", step.name));

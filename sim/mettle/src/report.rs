@@ -26,7 +26,7 @@ use crate::run::{self, Ended, State};
 use crate::system::System;
 use crate::system_file::with_keys;
 use crate::verdict::verdict;
-use crate::{crash, lead_up, rules, schedule, stacks};
+use crate::{crash, holds, lead_up, rules, schedule, stacks};
 
 /// The events that a report lists. Thread switches are only hashed.
 const LISTED: [Kind; 5] = [Kind::Net, Kind::Disk, Kind::Client, Kind::Fault, Kind::Process];
@@ -86,10 +86,15 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     stacks.extend(ended.state.quoted.map(|host| last_output(&ended.log, host)).unwrap_or_default());
     let executables = if wants_stacks { Executables::of_run()? } else { None };
     verdict.notes.extend(executables.as_ref().and_then(Executables::note));
+    let mut holds = Vec::new();
+    if holds::are_drawn(&job.plan) && !verdict.findings.is_empty() {
+        holds = holds::as_entries(&ended.state.holds, ended.state.origin_ns);
+    }
     let judged = Judged {
         verdict,
         executables,
-        strikes: strikes.collect(),
+        strikes: strikes.chain(holds::strikes(&ended.state.holds)).collect(),
+        holds,
         crashes: ended.state.crashes.all.clone(),
         events,
         stacks,
@@ -210,6 +215,7 @@ struct Report<'a> {
 impl Report<'_> {
     fn details(&self, state: &State, rows: &[Row]) -> Details {
         let mut details = Details::default();
+        details.annotations = holds::annotations(&state.holds);
         for crash in &state.crashes.all {
             details.annotations.extend(crash.lost.as_ref().map(|lines| {
                 Annotation::new(
@@ -250,7 +256,7 @@ impl Report<'_> {
             state.timeline.log += &log_line(state.timeline.end_ns, "-", "ERROR", line);
         }
         // The page shows the times of the run.
-        let mut shown = plan.clone();
+        let mut shown = holds::without(plan);
         schedule::delay(&mut shown, state.origin_ns.unwrap_or(0));
         write(stacks::FILE, &listing(&mut stacks.into_iter()))?;
         write("plan.json", &plan.print())?;

@@ -210,16 +210,19 @@ impl<M: Model> Workload for Erased<M> {
     }
 }
 
+/// Returns the time until a call's deadline, which holds of threads move.
+pub(crate) type TimeLeft<'a> = &'a dyn Fn() -> Duration;
+
 /// One client's access to the system.
 pub(crate) trait Caller {
     fn sleep(&mut self, duration: Duration);
     /// Connects, unless it is connected.
-    fn connect(&mut self, deadline: Duration) -> Result<(), String>;
+    fn connect(&mut self, time_left: TimeLeft<'_>) -> Result<(), String>;
     /// Drops the connection. The next one begins with the node `next`, or else with another node.
     fn disconnect(&mut self, next: Option<Member>);
     /// Returns the node that was first in the list of the latest connection.
     fn first(&self) -> Member;
-    fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply>;
+    fn call(&mut self, op: &Value, time_left: TimeLeft<'_>) -> Answer<Reply>;
 }
 
 /// The nodes that a client connects to. Each connection begins with another one.
@@ -260,20 +263,28 @@ pub(crate) fn remote<C: Client>(nodes: Vec<Node>) -> Box<dyn Caller> {
     Box::new(Remote::<C> { runtime, nodes: Rotation(nodes), client: None })
 }
 
+/// Returns the result of `work`, unless the time runs out first.
+async fn within<T>(time_left: TimeLeft<'_>, work: impl Future<Output = T>) -> Option<T> {
+    let mut work = std::pin::pin!(work);
+    loop {
+        let time = Some(time_left()).filter(|time| !time.is_zero())?;
+        if let Ok(result) = tokio::time::timeout(time, &mut work).await {
+            return Some(result);
+        }
+    }
+}
+
 impl<C: Client> Caller for Remote<C> {
     fn sleep(&mut self, duration: Duration) {
         // The client's background tasks run meanwhile.
         self.runtime.block_on(async { tokio::time::sleep(duration).await });
     }
 
-    fn connect(&mut self, deadline: Duration) -> Result<(), String> {
+    fn connect(&mut self, time_left: TimeLeft<'_>) -> Result<(), String> {
         if self.client.is_none() {
             let nodes = self.nodes.advance();
-            let connected = self
-                .runtime
-                .block_on(async { tokio::time::timeout(deadline, C::connect(&nodes)).await });
-            self.client =
-                Some(connected.map_err(|_| TIMED_OUT)?.map_err(|error| error.to_string())?);
+            let connected = self.runtime.block_on(within(time_left, C::connect(&nodes)));
+            self.client = Some(connected.ok_or(TIMED_OUT)?.map_err(|error| error.to_string())?);
         }
         Ok(())
     }
@@ -289,11 +300,11 @@ impl<C: Client> Caller for Remote<C> {
         self.nodes.first()
     }
 
-    fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply> {
+    fn call(&mut self, op: &Value, time_left: TimeLeft<'_>) -> Answer<Reply> {
         self.runtime.block_on(async {
             let Some(client) = &mut self.client else { return Answer::DidNotHappen };
-            let answer = tokio::time::timeout(deadline, client.call(typed::<C::Model>(op))).await;
-            let answer = answer.unwrap_or_else(|_| Answer::unknown(TIMED_OUT));
+            let answer = within(time_left, client.call(typed::<C::Model>(op))).await;
+            let answer = answer.unwrap_or_else(|| Answer::unknown(TIMED_OUT));
             if matches!(answer, Answer::Unknown(_)) {
                 self.client = None;
             }

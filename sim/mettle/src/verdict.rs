@@ -14,6 +14,7 @@ use mettle_world::trace::{Keep, Kind, Trace};
 
 use crate::FileSystem;
 use crate::check::LINEARIZABILITY;
+use crate::holds;
 use crate::lead_up::lead_up;
 use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS};
 use crate::run::{Ended, State};
@@ -22,6 +23,7 @@ use crate::system_file::with_keys;
 
 /// The names of a run's totals in its verdict.
 pub(crate) const THREAD_SWITCHES: &str = "thread switches";
+pub(crate) const HOLDS: &str = "holds";
 pub(crate) const SYNCS: &str = "syncs";
 pub(crate) const BYTES_SENT: &str = "bytes sent";
 pub(crate) const ERRORS: &str = "errors";
@@ -131,6 +133,7 @@ fn counters(Ended { state, totals, .. }: &Ended) -> BTreeMap<String, u64> {
     let sites = &state.sites;
     let named = [
         (THREAD_SWITCHES, totals.switches),
+        (HOLDS, state.holds.len() as u64),
         (SYNCS, totals.syncs),
         (BYTES_SENT, totals.bytes_sent),
         ("system calls", totals.calls),
@@ -213,7 +216,7 @@ fn shortfall(plan: &Plan, ok: u64, fired: u64) -> Option<Finding> {
 
 fn fault_counts(plan: &Plan, state: &State) -> Vec<FaultCount> {
     let mut counts: BTreeMap<&str, FaultCount> = BTreeMap::new();
-    for planned in &plan.faults {
+    for planned in plan.faults.iter().filter(|planned| !holds::is_hold(planned)) {
         let name = planned.fault.word();
         let count = counts.entry(name).or_insert_with(|| FaultCount {
             name: name.to_owned(),

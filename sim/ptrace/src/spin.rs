@@ -68,7 +68,7 @@ fn walk(
 }
 
 /// Rejects the instructions that enter the kernel, or that would reveal or change the trap flag.
-fn can_step(code: &[u8]) -> bool {
+pub(crate) fn can_step(code: &[u8]) -> bool {
     match code {
         // Prefixes.
         [0x26 | 0x2e | 0x36 | 0x3e | 0x40..=0x4f | 0x64..=0x67 | 0xf2 | 0xf3, rest @ ..] => {

@@ -44,6 +44,8 @@ pub(crate) struct Mapping {
     pub(crate) range: Range<u64>,
     pub(crate) is_writable: bool,
     pub(crate) is_private_code: bool,
+    /// Where it begins in its file.
+    pub(crate) offset: u64,
     pub(crate) name: String,
 }
 
@@ -251,7 +253,8 @@ impl Tracee {
                 range: u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?,
                 is_writable: access.contains('w'),
                 is_private_code: access == "r-xp",
-                name: fields.nth(3).unwrap_or_default().trim_start().to_owned(),
+                offset: u64::from_str_radix(fields.next()?, 16).ok()?,
+                name: fields.nth(2).unwrap_or_default().trim_start().to_owned(),
             })
         };
         let text = std::fs::read(self.proc_path("maps"))?;

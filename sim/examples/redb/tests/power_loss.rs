@@ -22,7 +22,6 @@ impl Engine for Redb {
 }
 
 fn redb() -> Sim {
-    // redb's design document assumes powersafe overwrites.
     Sim::engine::<Redb>(2).seeds(0..100)
 }
 

@@ -1,5 +1,6 @@
-//! Finds the functions of an executable by name.
+//! Finds the functions of an executable by name, or by address.
 
+mod addresses;
 mod elf;
 mod go;
 mod names;
@@ -11,6 +12,7 @@ use std::path::Path;
 use object::{Object, ReadCache};
 
 use crate::breakpoints::{Function, Prologue};
+pub use addresses::functions_at;
 use elf::Elf;
 
 /// How much of a function's code is compared with the running program, in bytes.

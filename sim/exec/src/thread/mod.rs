@@ -4,9 +4,11 @@ mod answers;
 mod calls;
 mod children;
 mod faults;
+mod holds;
 
 use std::cell::RefMut;
 
+use mettle_kernel::holds::Hold;
 use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
 use mettle_kernel::signal::{Delivery, SignalInfo};
 use mettle_kernel::{Arg, Call, ExitStatus, Failure, Notice, Prediction, Sys, unsupported};
@@ -107,12 +109,17 @@ impl<'a> Thread<'a> {
 
     fn step(&mut self) -> Result<(), End> {
         let mut interrupted = None;
-        let stop = self.compute()?;
+        let (stop, hold) = self.compute()?;
+        if let Some(hold) = hold {
+            self.hold(hold)?;
+            return self.deliver_pending(None);
+        }
         if self.may_freeze() {
             self.draw_freeze(stop);
         }
         match stop {
             Stop::Call(call) => {
+                self.attempt_hold(false)?;
                 interrupted =
                     self.call(Call::remote(call.number, call.args.map(|arg| arg as usize)))?;
                 if self.sys.draw_preemption() {
@@ -138,21 +145,22 @@ impl<'a> Thread<'a> {
         self.deliver_pending(interrupted)
     }
 
-    /// Runs the thread's own code, and then lets the time for that pass.
-    fn compute(&mut self) -> Result<Stop, End> {
+    /// Runs the thread's own code, and then lets the time for that pass. Also returns the hold that it has come to.
+    fn compute(&mut self) -> Result<(Stop, Option<Hold>), End> {
         self.stops += 1;
         let (traced, place) = (self.caller.traced, [self.sys.me as u64, self.stops]);
         for _ in traced.tolerance.delays.iter().filter(|it| **it == place) {
             self.sys.wait(Wait::Time, self.sys.after(DELAY_NS));
             self.deliver_pending(None)?;
         }
+        let attempt = self.attempt_hold(true)?;
         let (monotonic_ns, wall_ns) = (self.sys.reading(false), self.sys.reading(true));
         // To freeze at any clock read, it must stop at each.
         let allowed =
             if self.may_freeze() { self.reads.min(self.is_reading.into()) } else { self.reads };
         let mut clock = Clock::new(monotonic_ns, wall_ns, READ_NS, allowed);
         self.offer_answers();
-        let stop = self.guest().resume(self.caller.registers, &mut clock).inspect_err(|error| {
+        let (stop, hold) = self.resume(&mut clock, attempt).inspect_err(|error| {
             if matches!(error, mettle_ptrace::Error::Stuck { .. }) {
                 traced.notify(Notice::Stuck(place));
             }
@@ -167,7 +175,7 @@ impl<'a> Thread<'a> {
         self.sys.charge(used_ns);
         self.sys.draw_writeback();
         self.stay_busy(used_ns);
-        Ok(stop)
+        Ok((stop, hold))
     }
 
     fn stay_busy(&mut self, ns: u64) {

@@ -58,6 +58,7 @@ use mettle_world::net::NetHandle;
 use mettle_world::stream::{Streams, TimeKeyedRng};
 use mettle_world::trace::Trace;
 
+use crate::holds::Holds;
 use crate::outcome::{Event, Totals};
 use descriptor::{Descriptor, Object, ObjectId};
 pub use fs::{DATA_DIR, ETC_DIR, Executable, InitialFile};
@@ -79,6 +80,7 @@ pub struct Kernel {
     pub clocks: Clocks,
     pub trace: Trace,
     pub totals: Totals,
+    pub holds: Holds,
     pub processes: Vec<Process>,
     /// The threads that have not ended.
     pub threads: BTreeMap<ThreadId, Thread>,
@@ -153,6 +155,7 @@ impl KernelLock {
             clocks,
             trace,
             totals: Totals::default(),
+            holds: Holds::default(),
             processes: Vec::new(),
             threads: BTreeMap::new(),
             on_real_machine: |work| work(),

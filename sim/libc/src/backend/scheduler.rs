@@ -4,9 +4,10 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use mettle_kernel::holds::{Attempt, Site};
 use mettle_kernel::process::ThreadId;
 use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
-use mettle_kernel::{Kernel, Sys};
+use mettle_kernel::{Kernel, Sys, unsupported};
 
 use super::{HARNESS, busy, inspect, panic, signal, threads, traced};
 use crate::raw;
@@ -118,10 +119,25 @@ pub(super) fn account(sys: &mut Sys) {
     if sys.me == HARNESS || panic::has_fatal_panic(sys) {
         return;
     }
+    if sys.may_hold() {
+        attempt_hold(sys);
+    }
     if HARNESS_HAS_WORK.load(Ordering::Relaxed)
         || sys.threads[&HARNESS].can_run(now_ns)
         || sys.draw_preemption()
     {
         sys.wait(Wait::Nothing, Deadline::Never);
+    }
+}
+
+/// Nothing can step these threads, so they are held only after a call. Its number and its depth in the stack stand for
+/// the place.
+fn attempt_hold(sys: &mut Sys) {
+    let call = sys.thread().call;
+    let depth = (&raw const call).addr() as u16 & 0xfff;
+    if let Some(Attempt::Hold(hold)) =
+        sys.attempt_hold((call as u32) << 16 | u32::from(depth), false)
+    {
+        sys.hold_thread(hold, Site::Call(unsupported::name(call)));
     }
 }

@@ -15,7 +15,7 @@ use super::Run;
 use super::lanes::client_host;
 use crate::history::{Impossible, Reply, TEXT_CHARS, quote};
 use crate::models::{log, map, register};
-use crate::system::{Caller, Rotation, TIMED_OUT};
+use crate::system::{Caller, Rotation, TIMED_OUT, TimeLeft};
 use crate::system_file::command;
 use crate::{Answer, Node};
 
@@ -144,7 +144,7 @@ impl ClientProgram {
     }
 
     /// Sends a request. Returns its answer, unless the deadline comes first.
-    fn ask(&self, verb: &str, argument: &Value, deadline: Duration) -> Option<Printed> {
+    fn ask(&self, verb: &str, argument: &Value, time_left: TimeLeft<'_>) -> Option<Printed> {
         let world = &self.run.world;
         let id = self.mailbox(|it| {
             (it.sent, it.answer) = (it.sent + 1, None);
@@ -152,12 +152,17 @@ impl ClientProgram {
         });
         // A program that has closed its input never answers.
         world.send_request(self.host, &format!("{{\"id\":{id},\"{verb}\":{argument}}}\n"));
-        world.block_until(world.now_ns() + deadline.as_nanos() as u64, |waker| {
-            self.mailbox(|it| {
-                it.waker = Some(waker.clone());
-                it.answer.is_some()
+        let is_answered = |waker: &Waker| {
+            self.mailbox(|mailbox| {
+                mailbox.waker = Some(waker.clone());
+                mailbox.answer.is_some()
             })
-        });
+        };
+        while let left_ns @ 1.. = time_left().as_nanos() as u64 {
+            if world.block_until(world.now_ns() + left_ns, is_answered) {
+                break;
+            }
+        }
         self.mailbox(|it| it.answer.take())
     }
 }
@@ -168,7 +173,7 @@ impl Caller for ClientProgram {
         world.block_until(world.now_ns() + duration.as_nanos() as u64, |_| false);
     }
 
-    fn connect(&mut self, deadline: Duration) -> Result<(), String> {
+    fn connect(&mut self, time_left: TimeLeft<'_>) -> Result<(), String> {
         if self.is_connected {
             return Ok(());
         }
@@ -181,7 +186,7 @@ impl Caller for ClientProgram {
             world.start_client(self.host, command(&self.clients.program, self.host));
         }
         let names: Vec<String> = nodes.iter().map(Node::to_string).collect();
-        match self.ask("connect", &json!(names), deadline).ok_or(TIMED_OUT)? {
+        match self.ask("connect", &json!(names), time_left).ok_or(TIMED_OUT)? {
             Printed::Ok(_) => self.is_connected = true,
             Printed::Fail(error) | Printed::Unknown(error) => return Err(error),
         }
@@ -197,12 +202,12 @@ impl Caller for ClientProgram {
         self.nodes.first()
     }
 
-    fn call(&mut self, op: &Value, deadline: Duration) -> Answer<Reply> {
+    fn call(&mut self, op: &Value, time_left: TimeLeft<'_>) -> Answer<Reply> {
         let (verb, argument) = match op.as_object().and_then(|it| it.iter().next()) {
             Some((verb, argument)) => (verb.as_str(), argument),
             None => (op.as_str().unwrap_or_default(), &Value::Null),
         };
-        let error = match self.ask(verb, argument, deadline) {
+        let error = match self.ask(verb, argument, time_left) {
             None => TIMED_OUT.to_owned(),
             Some(Printed::Unknown(error)) => error,
             Some(Printed::Fail(_)) => return Answer::DidNotHappen,

@@ -17,7 +17,7 @@ use crate::rules::{NO_ERROR, NO_HANG, violation};
 
 pub(super) const HEALTHY_DISK: &str =
     "the process has had no I/O error, and has read no damaged data";
-const DISTURBED: &[Impairment] = &[Recovering, Unsettled];
+pub(super) const DISTURBED: &[Impairment] = &[Recovering, Unsettled];
 
 /// How a call failed.
 #[derive(Clone, Copy, PartialEq)]
@@ -124,10 +124,12 @@ impl Run {
     }
 
     fn recovery_excuses(&self, state: &mut State, failure: &Failure<'_>) -> bool {
-        let mut causes = vec![(Member::first(), 0..self.ready_ns(state))];
+        let ready_ns = self.ready_ns(state);
+        let mut causes = vec![(Member::first(), 0..ready_ns)];
         causes.extend(DISTURBED.iter().flat_map(|kind| state.impairments.periods(*kind)));
         !self.system.is_engine()
-            && state.excuses.excuse(&table::RECOVERING_CLUSTER, causes, failure)
+            && (state.excuses.excuse(&table::RECOVERING_CLUSTER, causes, failure)
+                || self.holds_excuse(state, ready_ns, failure))
     }
 
     /// A client may try each follower before the leader. After a fault, each node may also have a stale connection.

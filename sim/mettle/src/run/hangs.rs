@@ -108,7 +108,7 @@ impl Run {
             (self.world.now_ns(), self.limit_ns(call), Member::first());
         if !self.system.is_engine() {
             // A client times out by itself, unless it blocks its runtime.
-            return limit_ns.saturating_add(POLL_NS) < now_ns - call.began_ns;
+            return self.left_ns(state, call.began_ns, limit_ns.saturating_add(POLL_NS)) == 0;
         }
         self.poll_disk(state, member);
         let mut delays = vec![Stalled, ClockDrift, SlowDisk, NoSpace, Buggified];
@@ -120,12 +120,16 @@ impl Run {
         // The time in the queue is capped, so that the run ends.
         let queued_ns = call.queued_ns.min(self.plan.duration_ns + self.plan.converge_ns);
         let is_late = |taken_ns: u64| limit_ns < taken_ns.saturating_sub(queued_ns);
+        if is_late(unimpaired_ns) {
+            let deducted_ns = now_ns - call.began_ns - unimpaired_ns + queued_ns;
+            return self.left_ns(state, call.began_ns, limit_ns + deducted_ns) == 0;
+        }
         let mut excuses = || {
             let causes = delays.iter().flat_map(|kind| state.impairments.periods(*kind));
             let failure = Failure::new(member, call.began_ns..=now_ns, NO_HANG);
             state.excuses.excuse(&DELAYED_CALL, causes, &failure)
         };
-        is_late(unimpaired_ns) || is_late(now_ns.saturating_sub(call.began_ns)) && !excuses()
+        is_late(now_ns.saturating_sub(call.began_ns)) && !excuses()
     }
 
     fn report_hang(&self, state: &mut State, lane: u16, call: &Call) {

@@ -13,6 +13,7 @@
 //! | `crash_log` | records the crashes, for the report and for `export` |
 //! | `impairments` | records what the faults have done to each node |
 //! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
+//! | `held_time` | deducts the holds of threads from time limits |
 //! | `progress`, `serving`, `readiness` | check the system after the faults are healed |
 
 mod assertions;
@@ -24,6 +25,7 @@ mod errors;
 mod exits;
 mod faults;
 mod hangs;
+mod held_time;
 mod impairments;
 mod isolated;
 mod lanes;
@@ -48,11 +50,13 @@ use std::time::Duration;
 use mettle_libc::{Config, Escape, LogLine, RealTimeLimit, Totals, World};
 use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
+use mettle_scenarios::Plan;
 use mettle_sweep::child::NOTICE;
 use mettle_world::member::Member;
 use mettle_world::stream::Streams;
 use mettle_world::trace::Trace;
 
+use crate::holds;
 use crate::job::Job;
 use crate::rules::NO_PANIC;
 use crate::script::Phase;
@@ -88,7 +92,7 @@ pub(crate) struct Ended {
 
 /// Runs the plan. Afterwards the process can only report and exit.
 pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended, Escape> {
-    let (plan, site) = (&job.plan, job.site.as_str().into());
+    let (plan, site) = (&holds::without(&job.plan), job.site.as_str().into());
     let streams = Streams::forked(plan.seed, job.fork);
     let config = Config {
         streams,
@@ -109,9 +113,10 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
         (Arc::new(Timetable::new(plan.clone())), Arc::new(system.clone()), Arc::clone(&state));
     let budget = FaultBudget::new(plan.members, plan.unrestricted);
     let delays = job.delays.clone();
+    let with_holds = job.plan.clone();
     let main = move |world: World| {
         world.delay(delays);
-        Run { world, plan, system, site, budget, state: shared }.main()
+        Run { world, plan, system, site, budget, state: shared }.main(with_holds)
     };
     RealTimeLimit {
         limit: job.rules.real_time_ns.map_or(REAL_TIME_LIMIT, Duration::from_nanos),
@@ -129,7 +134,13 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
 }
 
 impl Run {
-    async fn main(self) {
+    async fn main(self, with_holds: Plan) {
+        self.world.holds(|held| {
+            if holds::are_drawn(&with_holds) {
+                held.draw(self.world.streams, self.plan.members);
+            }
+            held.list(holds::of_phase(&with_holds, None));
+        });
         place_in_regions(&self.plan, &self.world.net);
         self.world.disk.set_sector_bytes(self.plan.disk.unsynced.sector_bytes);
         self.world.set_file_system(self.system.rules.file_system);
@@ -152,12 +163,12 @@ impl Run {
         let has_readiness = self.system.roles().iter().any(|role| role.ready.is_some());
         if self.system.scripts_of(Phase::Setup).next().is_none() && !has_readiness {
             // The faults come first, so that those that wait from time zero see the first start.
-            self.start_traffic(0);
+            self.start_traffic(0, &with_holds);
             self.start_nodes();
         } else {
             self.start_nodes();
             if let Some(origin_ns) = self.set_up().await {
-                self.start_traffic(origin_ns);
+                self.start_traffic(origin_ns, &with_holds);
             }
         }
         self.until(self.plan.duration_ns, |_| false).await;
@@ -168,7 +179,9 @@ impl Run {
         self.collect_stacks();
         Member::all(self.plan.members).for_each(|member| self.complete_crash(member));
         let caught_panics = self.world.caught_panics();
+        let holds = self.world.holds(|holds| std::mem::take(&mut holds.begun));
         let mut state = self.state();
+        state.holds = holds;
         (state.caught_panics, state.timeline.end_ns) = (caught_panics, self.world.now_ns());
     }
 
@@ -181,8 +194,12 @@ impl Run {
         self.start_checker();
     }
 
-    fn start_traffic(&self, origin_ns: u64) {
+    fn start_traffic(&self, origin_ns: u64, with_holds: &Plan) {
         self.state().origin_ns = Some(origin_ns);
+        self.world.holds(|held| {
+            held.list(holds::of_phase(with_holds, Some(origin_ns)));
+            held.until_ns = Some(self.plan.duration_ns);
+        });
         for planned in self.plan.faults.clone() {
             self.world.spawn(self.clone().fault(planned));
         }

@@ -43,7 +43,7 @@ impl Run {
             self.first_unready(|member| self.system.joins_later(member)).await
         {
             let now_ns = self.world.now_ns();
-            if now_ns >= self.plan.converge_ns {
+            if self.left_ns(&mut self.state(), 0, self.plan.converge_ns) == 0 {
                 let limit = duration(self.plan.converge_ns);
                 let reason =
                     format!("{problem}; it has started {limit} ago, which is `converge_within`");

@@ -93,8 +93,7 @@ impl Run {
 
     /// Waits for the scripts that run now. `since` names this moment.
     pub(super) async fn await_scripts(&self, since: &str) {
-        let deadline_ns = self.world.now_ns() + self.plan.converge_ns;
-        self.until(deadline_ns, |state| state.scripts.is_empty()).await;
+        self.within(self.plan.converge_ns, |state| state.scripts.is_empty()).await;
         let state = &mut *self.state();
         let Some(&index) = state.scripts.first().filter(|_| state.findings.is_empty()) else {
             return;
@@ -111,7 +110,7 @@ impl Run {
             script.site
         );
         // `allow_hangs` does not apply, because the rest of the script would go unchecked.
-        state.findings.push(violation(NO_HANG, deadline_ns, None, reason));
+        state.findings.push(violation(NO_HANG, self.world.now_ns(), None, reason));
         state.suspect_all((!self.system.is_engine()).then(|| host(index)));
     }
 }

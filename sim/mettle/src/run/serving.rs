@@ -4,13 +4,11 @@
 //! reads with each node first in its list. That node must reply. Its reply may be a refusal or an error, as that of a
 //! follower is, unless the run has shown that all nodes of its role serve alike.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use mettle_kernel::contacts::{listened_ns, sent_ns};
 use mettle_plans::impairment::Impairment::{Recovering, Unsettled};
 use mettle_world::host::Host;
 use mettle_world::member::Member;
+use std::collections::BTreeMap;
 
 use super::lanes::{FINAL, Step, client_host};
 use super::{Run, State};
@@ -131,12 +129,16 @@ impl Run {
     }
 
     fn read(&self, caller: &mut dyn Caller, step: &Step) -> Answer<()> {
-        let deadline = Duration::from_nanos(step.deadline_ns);
-        if let Err(error) = caller.connect(deadline) {
+        if let Err(error) = caller.connect(&self.start_limit(step.deadline_ns)) {
             return Answer::Unknown(error);
         }
         let id = self.record_call(FINAL, step);
-        self.record_answer(FINAL, step, id, caller.call(&step.op, deadline))
+        self.record_answer(
+            FINAL,
+            step,
+            id,
+            caller.call(&step.op, &self.start_limit(step.deadline_ns)),
+        )
     }
 
     /// Returns the complaint about a node whose read has not succeeded.

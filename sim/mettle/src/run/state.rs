@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_faults::exits::FatalMessage;
+use mettle_kernel::holds::Held;
 use mettle_plans::impairment::Impairments;
 use mettle_plans::inject::waiters::Waiters;
 use mettle_reports::timeline::{Leadership, Timeline};
@@ -36,6 +37,8 @@ pub(crate) struct State {
     pub(crate) traffic: Traffic,
     pub(crate) timeline: Timeline,
     pub(crate) crashes: CrashLog,
+    /// The holds of threads, once the run has ended.
+    pub(crate) holds: Vec<Held>,
     /// The first finding ends the run.
     pub(crate) findings: Vec<Finding>,
     /// The known failures, which do not end the run.

@@ -52,7 +52,7 @@ impl Run {
         self.had_effect(planned);
         let has_stopped =
             |state: &State| members.iter().all(|it| !state.nodes[it].stop.is_requested);
-        self.until(began_ns + self.system.rules.stop_ns, has_stopped).await;
+        self.within(self.system.rules.stop_ns, has_stopped).await;
         for &member in &members {
             self.check_stop(&mut self.state(), member, resolved.group.len(), began_ns);
             if !self.state().findings.is_empty() {

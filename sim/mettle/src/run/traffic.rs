@@ -125,7 +125,7 @@ impl Run {
             }
             let pause = if lane == FINAL { RETRY } else { Duration::ZERO };
             let (id, began_ns) = (self.record_call(lane, &step), self.world.now_ns());
-            let answer = caller.call(&step.op, Duration::from_nanos(step.deadline_ns));
+            let answer = caller.call(&step.op, &self.start_limit(step.deadline_ns));
             self.record_service(caller.first(), &step, began_ns, matches!(answer, Answer::Ok(_)));
             match self.record_answer(lane, &step, id, answer) {
                 Answer::Ok(()) if step.is_write => refusals = 0,
@@ -150,7 +150,7 @@ impl Run {
     /// Returns whether the step can be called now.
     fn connect(&self, lane: u16, caller: &mut dyn Caller, step: &Step) -> bool {
         let began_ns = self.world.now_ns();
-        let connected = caller.connect(Duration::from_nanos(step.deadline_ns));
+        let connected = caller.connect(&self.start_limit(step.deadline_ns));
         let state = &mut *self.state();
         if let Err(error) = connected {
             state.traffic.last_error = Some(format!("cannot connect: {error}"));

@@ -340,6 +340,12 @@ impl Sim {
         self
     }
 
+    /// Holds no thread back. By default, the seed sometimes holds one for up to 50 ms, while the others of its node run.
+    pub fn without_holds(mut self) -> Sim {
+        self.0.holds_threads = false;
+        self
+    }
+
     /// Assumes that a torn write leaves each byte either old or new, as SQLite and redb do. That is the default, except
     /// for a saved plan that was made with garbage.
     pub fn powersafe_overwrite(mut self) -> Sim {

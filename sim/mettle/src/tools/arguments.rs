@@ -166,8 +166,9 @@ pub(super) fn standalone_grammar() -> Command {
 }
 
 /// Returns the options that change each run.
-fn run_options() -> [Arg; 2] {
+fn run_options() -> [Arg; 3] {
     [
+        flag("no-holds", "Hold no thread back while the others of its node run"),
         option(
             "faults",
             "KINDS",

@@ -55,6 +55,7 @@ pub(super) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Te
     let mut test = Test::new(system, Location::caller());
     test.source =
         Source::SystemFile(path.display().to_string(), file.faults.map(|it| it.join(", ")));
+    test.holds_threads = file.holds_threads;
     test.unused_variables = file.unused_variables;
     test.file_system = Some(if file.is_posix { FileSystem::Posix } else { FileSystem::Journalled });
     Ok(test)

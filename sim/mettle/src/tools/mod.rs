@@ -74,6 +74,8 @@ pub(crate) struct Test {
     pub(crate) file_system: Option<FileSystem>,
     /// Whether a torn sector may hold garbage, if the test says so.
     pub(crate) has_garbage: Option<bool>,
+    /// Whether the drawn plans hold threads.
+    pub(crate) holds_threads: bool,
     /// The variables of a system file that none of its texts uses.
     pub(crate) unused_variables: Vec<String>,
     pub(crate) options: Options,
@@ -120,6 +122,7 @@ impl Test {
             known: None,
             file_system: None,
             has_garbage: None,
+            holds_threads: true,
             unused_variables: Vec::new(),
             options: Options::new(),
             search: Search::default(),

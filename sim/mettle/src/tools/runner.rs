@@ -14,7 +14,7 @@ use super::arguments::Arguments;
 use super::{Problem, Test, say};
 use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER};
 use crate::scenario::Source;
-use crate::{fault_list, known, saved, scenario, system_file};
+use crate::{fault_list, holds, known, saved, scenario, system_file};
 
 /// How much of a crashed child's standard error is shown, in characters.
 const STDERR_CHARS: usize = 4000;
@@ -90,8 +90,14 @@ impl Runner {
         Ok(Runner { test, plans, name, program, directory, jobs: mettle_sweep::pool::cores() })
     }
 
-    /// Applies `--faults` and `--max-run-seconds`.
+    /// Applies `--faults`, `--no-holds` and `--max-run-seconds`.
     pub(super) fn with_run_options(mut self, arguments: &Arguments) -> Result<Runner, Problem> {
+        if arguments.has("no-holds") {
+            self.test.holds_threads = false;
+            if let Plans::Saved(plan) = &mut self.plans {
+                **plan = holds::without(plan);
+            }
+        }
         let rules = &mut self.test.system.rules;
         let seconds = arguments.get::<u64>("max-run-seconds");
         rules.real_time_ns = seconds.map(|seconds| seconds * SECOND).or(rules.real_time_ns);

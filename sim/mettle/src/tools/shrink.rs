@@ -10,7 +10,9 @@ use mettle_plans::shrink::{self, Candidate, Evaluator, Found, Hit, Search, Small
 use mettle_reports::html::{self, PageAddition};
 use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Floor;
+use mettle_scenarios::time::SECOND;
 use mettle_sweep::driver::Shrunk;
 use mettle_sweep::{Circumstances, Limits, PlanSize, pool};
 
@@ -19,12 +21,16 @@ use super::failure::{describe, wanted};
 use super::runner::Runner;
 use super::{Failure, Problem, say};
 use crate::check::LINEARIZABILITY;
+use crate::holds;
 use crate::job::Judged;
 use crate::rules::{ALWAYS, NO_HANG, NO_PANIC};
 use crate::scenario::require_topology;
 
 /// The directory of the smallest run, within the report of the original.
 const SMALLEST: &str = "smallest";
+
+/// The drawn holds are first cut down to those within one of these times before the failure (ns).
+const RECENT_HOLDS_NS: [u64; 3] = [SECOND / 4, 2 * SECOND, u64::MAX];
 
 struct Runs<'a> {
     runner: &'a Runner,
@@ -58,6 +64,25 @@ impl Runs<'_> {
 
     fn fails_without_faults(&self, plan: &Plan) -> bool {
         plan.faults.is_empty() || self.run(Plan { faults: Vec::new(), ..plan.clone() }).is_some()
+    }
+
+    /// Replaces the drawn holds with none, or with a list of them, from which the search can remove single ones.
+    fn list_holds(&mut self, begin: Smallest, drawn: &[PlannedFault]) -> Smallest {
+        let found_ns = begin.found.at_ns.unwrap_or(begin.found.end_ns);
+        let candidate = |index: usize| {
+            let Some(index) = index.checked_sub(1) else {
+                return Some(holds::without(&begin.plan));
+            };
+            let since_ns = found_ns.saturating_sub(RECENT_HOLDS_NS[index]);
+            let mut kept = drawn.to_vec();
+            kept.retain(|hold| since_ns <= hold.at_ns);
+            Some(holds::replace(&begin.plan, &kept))
+        };
+        let candidates = if drawn.is_empty() { 1 } else { 1 + RECENT_HOLDS_NS.len() };
+        match self.first(candidates, &candidate, None) {
+            Ok(Some(hit)) => hit.smallest,
+            _ => begin,
+        }
     }
 
     /// Returns false for a reduction that could make a correct system fail in the same way.
@@ -96,7 +121,7 @@ impl Evaluator for Runs<'_> {
         let hit = pool::first(0..candidates, self.runner.jobs, work).transpose()?;
         // A search takes minutes. In a log, these lines would bury the result.
         if let Some(hit) = hit.as_ref().filter(|_| std::io::stderr().is_terminal()) {
-            say(&format!("mettle: shrunk to {}", size(&hit.smallest.plan)));
+            say(&format!("mettle: shrunk to {}", size(&hit.smallest.plan, 0)));
         }
         Ok(hit)
     }
@@ -106,13 +131,21 @@ fn operations(plan: &Plan) -> usize {
     plan.tape.as_ref().map_or(0, |tape| tape.steps.len())
 }
 
-fn size(plan: &Plan) -> String {
-    let (faults, nodes) = (count(plan.faults.len(), "fault"), count(plan.members as usize, "node"));
-    format!(
-        "{faults}, {}, {nodes}, {}",
-        count(operations(plan), "operation"),
-        duration(plan.duration_ns)
-    )
+fn faults(plan: &Plan) -> usize {
+    plan.faults.iter().filter(|planned| !holds::is_hold(planned)).count()
+}
+
+/// Describes the size of a plan whose run has drawn `drawn_holds`.
+fn size(plan: &Plan, drawn_holds: usize) -> String {
+    let holds = holds::count_listed(plan) + drawn_holds;
+    let parts = [
+        Some(count(faults(plan), "fault")),
+        (holds > 0).then(|| count(holds, "held thread")),
+        Some(count(operations(plan), "operation")),
+        Some(count(plan.members as usize, "node")),
+        Some(duration(plan.duration_ns)),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
 fn shrunk(plan: &Plan, judged: &Judged, complete: bool, report: &Path) -> Shrunk {
@@ -121,7 +154,7 @@ fn shrunk(plan: &Plan, judged: &Judged, complete: bool, report: &Path) -> Shrunk
     Shrunk {
         complete,
         left: PlanSize {
-            faults: plan.faults.len() as u64,
+            faults: faults(plan) as u64,
             operations: operations(plan) as u64,
             clients: clients.len() as u64,
             members: plan.members,
@@ -145,7 +178,8 @@ impl Runner {
         limit: Duration,
     ) -> Result<Failure, Problem> {
         let bucket = wanted(&judged.verdict, check)?.bucket();
-        let (seed, before, mut report) = (plan.seed, size(&plan), directory.to_owned());
+        let (seed, before, mut report) =
+            (plan.seed, size(&plan, judged.holds.len()), directory.to_owned());
         let (mut plan, mut judged, mut rows) = (plan, judged, Vec::new());
         let original = &plan.clone();
         let mut is_complete = false;
@@ -161,20 +195,23 @@ impl Runner {
             };
             runs.needs_faults =
                 self.test.system.has_own_checks() && !runs.fails_without_faults(original);
-            let begin = Smallest {
+            let mut begin = Smallest {
                 plan: Plan { floor: Floor::default(), dropped: Vec::new(), ..plan },
                 found,
             };
+            if holds::are_drawn(original) {
+                begin = runs.list_holds(begin, &judged.holds);
+            }
             let mut search = Search::new(begin, &mut runs);
             is_complete = shrink::shrink(&mut search, &bucket).is_ok();
             (plan, report) = (search.smallest.plan, directory.join(SMALLEST));
             judged = self.run(&self.job(plan.clone()))?;
             let data = serde_json::json!({
-                "checker": bucket.checker, "complete": is_complete, "before": before, "left": size(&plan),
+                "checker": bucket.checker, "complete": is_complete, "before": before, "left": size(&plan, judged.holds.len()),
                 "faults": shrink::fault_ids(&plan), "page": format!("{SMALLEST}/index.html"),
             });
             add_to_page(directory, PageAddition::Shrunk, &data)?;
-            rows.push(("shrunk", format!("to {}; from {before}", size(&plan))));
+            rows.push(("shrunk", format!("to {}; from {before}", size(&plan, judged.holds.len()))));
             rows.extend(
                 (!is_complete).then(|| ("further", crate::report::commands(&report).shrink)),
             );
@@ -193,7 +230,7 @@ impl Runner {
             others: Vec::new(),
             check: finding.checker.clone(),
             reason: finding.reason.clone(),
-            faults: plan.faults.len(),
+            faults: faults(&plan),
             operations: operations(&plan),
             status: finding.verdict,
             text: describe(&judged, finding, &rows, &report),

@@ -17,7 +17,7 @@ use super::runner::{Plans, Runner};
 use super::{Problem, Test};
 use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
 use crate::verdict::{
-    ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, PUBLISHED, RESTARTS, SYNCS,
+    ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, PUBLISHED, RESTARTS, SYNCS,
     THREAD_SWITCHES, WAIVED,
 };
 use crate::{fault_list, scenario};
@@ -73,6 +73,7 @@ pub struct Summary {
     names_faults: bool,
     /// How the user gets the families of fault that were not drawn. `None` if the plan is not drawn from a list.
     draws_all: Option<&'static str>,
+    holds: u64,
     planned_faults: u64,
     /// How often each planned kind of fault has fired.
     fired: BTreeMap<String, u64>,
@@ -136,6 +137,7 @@ impl Summary {
         self.runs += 1;
         self.seconds += verdict.sim_seconds;
         self.operations += verdict.operations.ok;
+        self.holds += seen(HOLDS);
         self.syncs += seen(SYNCS);
         self.bytes_sent += seen(BYTES_SENT);
         self.switches += seen(THREAD_SWITCHES);
@@ -262,6 +264,7 @@ impl fmt::Display for Summary {
             (self.waived, "waived check"),
         ];
         let optional = [
+            (self.holds, "held thread"),
             (self.checks, "own check"),
             (self.stops, "graceful stop"),
             (self.caught_panics, "caught panic"),

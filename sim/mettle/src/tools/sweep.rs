@@ -14,8 +14,8 @@ use mettle_sweep::{Interrupt, Outcome, RunRecord, SampleRate, command_line};
 use super::runner::{Plans, Runner};
 use super::seed_runs::SeedRuns;
 use super::{Problem, Summary, Test, groups, say};
-use crate::planner;
 use crate::report::{commands, tool, write_program};
+use crate::{holds, planner};
 
 /// Sums the runs that pass.
 pub(super) struct Reviewer<'a> {
@@ -162,7 +162,11 @@ impl Runner {
     pub(super) fn plan(&self, seed: u64) -> (String, Plan) {
         match &self.plans {
             Plans::Drawn(scenario) => {
-                (format!("seed-{seed}"), planner::plan(scenario, seed, &self.test.system))
+                let mut plan = planner::plan(scenario, seed, &self.test.system);
+                if self.test.holds_threads {
+                    holds::enable(&mut plan);
+                }
+                (format!("seed-{seed}"), plan)
             }
             Plans::Saved(plan) => (format!("plan-seed-{seed}"), Plan { seed, ..Plan::clone(plan) }),
         }

@@ -135,6 +135,7 @@ impl Runner {
         options.extend(
             arguments.get::<String>("faults").map(|list| format!("--faults {}", shell_word(&list))),
         );
+        options.extend(arguments.has("no-holds").then(|| "--no-holds".to_owned()));
         let own_options = options.len();
         if let Some(profile) = arguments.get::<FileSystem>("file-system") {
             rules.file_system = profile;

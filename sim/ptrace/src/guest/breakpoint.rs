@@ -8,7 +8,7 @@ use super::{Guest, ThreadId};
 use crate::error::Result;
 use crate::tracee::{Event, Tracee};
 
-const INT3: u8 = 0xcc;
+pub(super) const INT3: u8 = 0xcc;
 
 #[derive(Clone, Default)]
 pub(super) struct Breakpoints {

@@ -23,6 +23,8 @@ impl Guest {
             threads: Threads([(ThreadId::MAIN, thread)].into()),
             newest: ThreadId::MAIN,
             loaded: None,
+            atomics: self.atomics.clone(),
+            file_code: None,
             initial_vectors: self.initial_vectors.clone(),
             ..*self
         };

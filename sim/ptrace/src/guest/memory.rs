@@ -71,6 +71,9 @@ impl Guest {
 
     pub(super) fn manage_memory(&mut self, Call { number, args }: Call) -> Result<Option<i64>> {
         let [address, len, third, flags, target, _] = args;
+        if number == libc::SYS_mprotect || number == libc::SYS_munmap {
+            self.note_mapping(address, len, if number == libc::SYS_mprotect { third } else { 0 });
+        }
         match number {
             libc::SYS_mmap if flags as i32 & libc::MAP_ANONYMOUS != 0 => {
                 return self.mmap(args).map(Some);
@@ -94,6 +97,7 @@ impl Guest {
 
     fn mmap(&mut self, mut args: [u64; 6]) -> Result<i64> {
         let [address, len, access, flags, ..] = args;
+        self.note_mapping(address, len, access);
         if flags as i32 & libc::MAP_FIXED != 0 {
             check_unreserved(address, len)?;
         }

@@ -1,14 +1,16 @@
 //! A guest and its threads, which take turns on the one real thread.
 
+mod approach;
 mod breakpoint;
 mod cpu;
 mod fork;
+mod location;
 mod memory;
 mod shortcut;
 mod signal;
 mod start;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -17,8 +19,9 @@ use libc::user_regs_struct as Registers;
 
 use crate::error::{Error, Result};
 use crate::raw::vdso::{self, Clock, SharedPage};
-use crate::tracee::{Event, Tracee};
+use crate::tracee::{Event, Mapping, Tracee};
 use crate::{raw, spin, tuning};
+pub use approach::Goal;
 use cpu::{Cpu, Instruction};
 pub use signal::{Handler, SignalInfo};
 pub use start::{Support, probe};
@@ -70,6 +73,8 @@ pub enum Stop {
     Fault(SignalInfo),
     /// It has reached the breakpoint at this address, and passes it when it resumes.
     Breakpoint(u64),
+    /// It has reached its [`Goal`].
+    Goal,
 }
 
 struct Thread {
@@ -107,11 +112,26 @@ pub struct Guest {
     compute_limit: Duration,
     /// The length of the last cycle. The next one is likely the same.
     period: usize,
+    /// The atomic instructions that single steps have found, the latest first.
+    atomics: VecDeque<u64>,
+    effort: u64,
+    /// The mappings of code from files, in order. `None` if they may have changed.
+    file_code: Option<Vec<Mapping>>,
 }
 
 impl Guest {
     /// Runs a thread until it stops. Its reads of the time update `clock`.
     pub fn resume(&mut self, thread: ThreadId, clock: &mut Clock) -> Result<Stop> {
+        self.resume_toward(thread, clock, None)
+    }
+
+    /// Like [`Guest::resume`], but the thread also stops at `goal`.
+    pub fn resume_toward(
+        &mut self,
+        thread: ThreadId,
+        clock: &mut Clock,
+        goal: Option<Goal<'_>>,
+    ) -> Result<Stop> {
         tuning::match_traps();
         let mut previous = None;
         if self.loaded != Some(thread) {
@@ -120,7 +140,10 @@ impl Guest {
             self.page.begin_switch(registers, vectors);
         }
         self.page.set_clock(*clock);
-        let stop = self.run(thread);
+        let stop = match goal {
+            Some(goal) => self.approach(thread, goal),
+            None => self.run(thread),
+        };
         if let Some(previous) = previous {
             self.page.end_switch(&mut self.threads.get(previous).vectors);
         }

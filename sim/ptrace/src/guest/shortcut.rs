@@ -40,6 +40,12 @@ impl Guest {
         self.page.answer_uses(index)
     }
 
+    /// Returns whether an instruction is in a trampoline, or in the middle of code that may become a jump to one.
+    pub(super) fn is_in_shortcut(address: u64, code: &[u8]) -> bool {
+        let trampolines = TRAMPOLINES..TRAMPOLINES + (SITES_MAX as u64 + 1) * PAGE;
+        trampolines.contains(&(address % (1 << 30))) || code.starts_with(b"\x48\x89\xdf\x0f\x05")
+    }
+
     /// Makes the call that a thread has stopped at look for an answer from now on, if its code has a known form.
     pub fn add_shortcut(&mut self, thread: ThreadId) -> Result<()> {
         let registers = self.registers(thread);

@@ -68,6 +68,9 @@ impl Guest {
             support,
             compute_limit: program.compute_limit,
             period: 0,
+            atomics: [].into(),
+            effort: 0,
+            file_code: None,
             sites: [].into(),
         })
     }

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use mettle_exec::Machines;
+pub use mettle_exec::functions_at;
 use mettle_kernel::process::ProcessId;
 use mettle_world::host::Host;
 

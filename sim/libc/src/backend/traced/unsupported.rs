@@ -46,3 +46,8 @@ pub(crate) fn end_all() {}
 pub(crate) fn executables() -> io::Result<Option<Executables>> {
     Ok(None)
 }
+
+/// Finds no function, because no thread is held in traced code.
+pub fn functions_at(_: &std::path::Path, offsets: &[u64]) -> Vec<Option<String>> {
+    vec![None; offsets.len()]
+}
