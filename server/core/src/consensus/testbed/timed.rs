@@ -116,7 +116,10 @@ impl Timed<'_> {
     /// Returns a healthy leader that has committed a new entry of its term, and that term.
     fn await_progress(&mut self) -> (NodeId, Term) {
         let before = self.healthy.iter().map(|id| self.commit_of(*id)).max().unwrap_or(0);
-        let limit = 12 * ELECTION_TIMEOUT_TICKS + 16 * self.sync_ticks;
+        // If an fsync outlasts the election timeout, rivals start before the votes arrive. A round then takes two or
+        // three fsyncs and often fails, so only a long series of them is a livelock.
+        let syncs = if self.sync_ticks < ELECTION_TIMEOUT_TICKS { 16 } else { 64 };
+        let limit = 12 * ELECTION_TIMEOUT_TICKS + syncs * self.sync_ticks;
         for _ in 0..limit {
             self.tick_under_load();
             let Some(leader) = self.cluster.leader().filter(|id| self.healthy.contains(id)) else {
