@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use mettle_client::{Cache, Change, Client, Informer, KeyRange};
+use mettle_client::{Cache, Change, Informer, KeyRange};
 use mettle_scenarios::checks;
 use mettle_scenarios::tape::Step;
 use mettle_scenarios::time::MILLISECOND;
@@ -14,7 +14,7 @@ use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 
 use super::cache_epochs::Caches;
-use super::candidates::{Term, campaign};
+use super::candidates::{Candidate, Term, campaign};
 use super::{Tasks, Workload};
 use crate::client::{CacheClient, ClientProcesses, RELAY, Renewals, Route, cache_options};
 use crate::context::RunContext;
@@ -64,6 +64,7 @@ async fn process(run: RunContext, number: ClientNumber, lanes: Vec<Lane>) {
     // A cache of fewer keys needs progress notifications to learn the current revision.
     let range = KeyRange::prefix(["", "k", "k000"][stream.below(3) as usize]);
     let cache = Cache::new(library.clone(), range, cache_options(&env, &mut stream));
+    let candidate = Candidate { client: candidate, env: env.clone() };
     let client = CacheClient::new(env, number, run.recorder.clone(), library, cache.clone());
     Caches::register(&run, number, cache.clone());
     for lane in lanes {
@@ -81,7 +82,7 @@ async fn process(run: RunContext, number: ClientNumber, lanes: Vec<Lane>) {
     inform(&run, number, &cache).await;
 }
 
-async fn operate(run: &RunContext, mut client: CacheClient, candidate: &Client, lane: Lane) {
+async fn operate(run: &RunContext, mut client: CacheClient, candidate: &Candidate, lane: Lane) {
     let lane = || lane.lock().expect("no holder panics");
     loop {
         let Some(step) = lane().front().cloned() else { return };
