@@ -235,6 +235,7 @@ impl Drill {
         }
         self.verify().await?;
         self.situation.forced = None;
+        self.silently_refused = None;
         Ok(())
     }
 

@@ -87,6 +87,8 @@ struct Drill {
     exits: Vec<(Member, String)>,
     /// The message of each member that was refused, and has not been started since.
     refusals: BTreeMap<Member, String>,
+    /// The member that has crashed between spending `--force-new-cluster` and printing its refusal.
+    silently_refused: Option<Member>,
     /// The directories of members whose WAL is only unmounted.
     unmounted: BTreeMap<Member, Image>,
     /// The member whose directory is in another's machine.
@@ -188,6 +190,7 @@ impl Drill {
             compared: BTreeSet::new(),
             exits: Vec::new(),
             refusals: BTreeMap::new(),
+            silently_refused: None,
             unmounted: BTreeMap::new(),
             misplaced: None,
             repairing: BTreeSet::new(),

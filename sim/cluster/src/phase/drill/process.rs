@@ -53,6 +53,9 @@ impl Drill {
                     self.step(format!("{member} crashes after the effect `{effect}`"));
                     self.run.ledger.count(format!("drill: crash after {effect}"), 1);
                     self.operator.kill(&[member]);
+                    if self.situation.forced == Some(member) && self.has_spent_force(member) {
+                        self.silently_refused = Some(member);
+                    }
                     self.restart(member).await;
                 } else if let Some(reason) = self.operator.machines.reap(member) {
                     self.transcript.remark(format!("{member} exited: {reason}"));

@@ -148,12 +148,16 @@ impl Drill {
         self.run.count_case(MUST_REFUSE);
         let exits = async |drill: &Drill| {
             let exit = drill.exits.iter().find(|(it, why)| *it == member && why.contains(text));
-            exit.map(|(_, why)| why.clone())
-                .ok_or_else(|| Status::unknown(format!("no exit with {text:?}")))
+            match exit {
+                None if drill.silently_refused != Some(member) => {
+                    Err(Status::unknown(format!("no exit with {text:?}")))
+                }
+                exit => Ok(exit.map(|(_, why)| why.clone())),
+            }
         };
         let failure = format!("{member} ({}) is not refused", row.text());
         let message = self.retry(MUST_REFUSE, &failure, exits).await?;
-        self.refusals.insert(member, message);
+        self.refusals.extend(message.map(|message| (member, message)));
         self.stop_by(member, Stop::Kill).await;
         Ok(())
     }
