@@ -108,6 +108,8 @@ struct MemberHistory {
     read: Vec<u64>,
     /// The times at which it recovered a non-empty WAL or started a new one (ns).
     began: Vec<u64>,
+    /// When it began each new WAL, and when it first applied an entry after that (ns).
+    new_logs: Vec<(u64, Option<u64>)>,
     /// The times at which its process started (ns).
     started: Vec<u64>,
     /// The starts at which it found its WAL damaged by a fault, and had to get a new one (ns).
@@ -354,7 +356,14 @@ impl Hook for Observer {
             }
             Fact::BeginsNewLog => {
                 state.of(member).began.push(now_ns);
+                state.of(member).new_logs.push((now_ns, None));
                 state.of(member).replacements.begins_new_log();
+            }
+            Fact::Applied { .. } => {
+                let new_logs = state.of(member).new_logs.iter_mut().rev();
+                for (_, applied_ns) in new_logs.take_while(|(_, applied_ns)| applied_ns.is_none()) {
+                    *applied_ns = Some(now_ns);
+                }
             }
             _ => {}
         }

@@ -99,7 +99,7 @@ pub struct RejoiningMember {
     pub member: Member,
     /// The earliest time at which it could start (ns).
     pub at_ns: u64,
-    /// When it had a usable WAL again (ns), if ever. A member that joins must first reach its peers.
+    /// When it had a usable WAL and a state again (ns), if ever. A member that joins must first reach a leader.
     pub began_ns: Option<u64>,
 }
 

@@ -295,7 +295,7 @@ fn outcome(spec: &RunSpec, collected: &Collected, trace: &Trace) -> Outcome {
             run.observer.starts_without_wal(member).into_iter().map(move |at_ns| (member, at_ns))
         });
         for (member, at_ns) in run.ledger.started().into_iter().chain(damaged) {
-            let began_ns = run.observer.began_since(member, at_ns);
+            let began_ns = run.observer.caught_up_since(member, at_ns);
             outcome.newcomers.push(RejoiningMember { member, at_ns, began_ns });
         }
         let mut rules = run.observer.take_rules();

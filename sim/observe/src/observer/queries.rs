@@ -205,6 +205,16 @@ impl Observer {
         self.state().of(member).began.iter().copied().find(|began_ns| *began_ns >= since_ns)
     }
 
+    /// Like [`Observer::began_since`]. But a member that starts a new WAL has no state to serve until a leader has
+    /// sent it one, so this waits for the first entry that it applies.
+    #[doc(hidden)]
+    pub fn caught_up_since(&self, member: Member, since_ns: u64) -> Option<u64> {
+        let began_ns = self.began_since(member, since_ns)?;
+        let mut state = self.state();
+        let new_log = state.of(member).new_logs.iter().find(|(at_ns, _)| *at_ns == began_ns);
+        new_log.map_or(Some(began_ns), |(_, applied_ns)| *applied_ns)
+    }
+
     /// Returns the starts at which a member found its WAL lost to damage (ns). It then rejoins without exiting.
     pub fn starts_without_wal(&self, member: Member) -> Vec<u64> {
         self.state().of(member).lost_wal.clone()
