@@ -229,9 +229,20 @@ pub const fn id(name: &str) -> &str {
 
 /// Returns the unit test, or the path of the scenario, that covers a probe which sweeps seldom or never reach.
 pub fn covering_test(probe: &str) -> Option<&'static str> {
+    covered_row(probe)?.split("; ").next()
+}
+
+/// Returns why a long sweep may miss a probe.
+#[doc(hidden)]
+pub fn reason_for_gap(probe: &str) -> Option<&'static str> {
+    Some(covered_row(probe)?.split_once("; ")?.1)
+}
+
+fn covered_row(probe: &str) -> Option<&'static str> {
     COVERED.lines().find_map(|row| row.strip_prefix(probe)?.strip_prefix(": "))
 }
 
+/// Each row is `probe: test`, or `probe: test; reason`.
 const COVERED: &str = include_str!("probe/covered.txt");
 
 /// Returns whether `name` is in [`NAMES`].

@@ -53,14 +53,15 @@ pub fn reached(name: &'static str) {
 #[test]
 fn each_covering_test_reaches_its_probe() {
     let is_false = |row: &&str| {
-        let (probe, name) = row.split_once(": ").unwrap();
+        let (probe, _) = row.split_once(": ").unwrap();
+        let name = covering_test(probe).unwrap();
         // This binary can run only unit tests.
         if name.contains('/') {
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name);
             return !is_known(probe) || !path.exists();
         }
         let mut test = Command::new(std::env::current_exe().unwrap());
-        test.args([covering_test(probe).unwrap(), "--nocapture"]).env(AWAITED, probe);
+        test.args([name, "--nocapture"]).env(AWAITED, probe);
         !String::from_utf8_lossy(&test.output().unwrap().stdout).contains(AWAITED)
     };
     let false_rows: Vec<_> = COVERED.lines().filter(is_false).collect();

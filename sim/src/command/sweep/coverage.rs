@@ -9,7 +9,7 @@ use mettle_scenarios::checks;
 use mettle_scenarios::fault::MemberState;
 use mettle_scenarios::probes;
 use mettle_server::api::{method_probes, refusal_probes};
-use mettle_server::probe::{NAMES, covering_test};
+use mettle_server::probe::{NAMES, covering_test, reason_for_gap};
 use serde::Serialize;
 
 use crate::response_coverage::{ANSWERS, recovery_rows, refusal};
@@ -40,6 +40,10 @@ const DEMANDED_FROM: u64 = 200;
 /// From this many runs of [`EVERYTHING`] on, every run-time check must have been exercised and every method called. The
 /// rarest check is exercised about once in 450 runs.
 const RULES_DEMANDED_FROM: u64 = 3000;
+
+/// From this many runs of the default portfolio on, a probe that was never reached needs a stated reason. That is about
+/// an hour on two cores.
+const PROBES_DEMANDED_FROM: u64 = 10_000;
 
 /// The probe that is reached when a snapshot has more than one chunk.
 const CHUNKED: &str = "snapshot takes another chunk";
@@ -125,13 +129,26 @@ impl Unreached {
         demanded.chain(rules.chain(calls).filter(|_| runs >= RULES_DEMANDED_FROM)).collect()
     }
 
+    /// Returns the probes that `runs` runs of the default portfolio should have reached.
+    pub(super) fn missing_probes(&self, runs: u64) -> Vec<String> {
+        let is_gap = |id: &&String| NAMES.contains(&id.as_str()) && reason_for_gap(id).is_none();
+        let gaps = self.probes.iter().filter(is_gap).filter(|_| runs >= PROBES_DEMANDED_FROM);
+        gaps.map(|id| format!("the probe \"{}\"", probes::name(id))).collect()
+    }
+
     /// Renders the refusals and limits as a section of the sweep's page.
     pub(super) fn section(&self) -> String {
+        let explained = |id: &String| {
+            let (reason, test) = (reason_for_gap(id)?, covering_test(id)?);
+            Some(format!("{}: {reason} (covered by {test})", probes::name(id)))
+        };
+        let excused: Vec<String> = self.probes.iter().filter_map(explained).collect();
         format!(
-            "<section><h2>Refusals and limits</h2>{}{}{}</section>\n",
+            "<section><h2>Refusals and limits</h2>{}{}{}{}</section>\n",
             list("Refusals never returned", &self.refusals),
             list("Limits never reached", &self.limits),
-            list("Recovery rows never decided", &self.recovery_rows)
+            list("Recovery rows never decided", &self.recovery_rows),
+            list("Probes left to other tests", &excused)
         )
     }
 
@@ -252,6 +269,20 @@ mod tests {
         let both =
             ["a case for the check wal.truncated", "a call of /etcdserverpb.Maintenance/Hash"];
         assert_eq!(missing, both);
+    }
+
+    #[test]
+    fn a_probe_that_a_long_search_misses_needs_a_reason() {
+        let none = counts(&[]);
+        let mut probes: BTreeMap<_, _> = NAMES.iter().map(|id| ((*id).to_owned(), 1)).collect();
+        for id in ["log cut", "wal segment missing", "snapshot overtaken by the log"] {
+            probes.remove(id);
+        }
+        let unreached = Unreached::of(&probes, &none, &none);
+        assert!(unreached.missing_probes(PROBES_DEMANDED_FROM - 1).is_empty());
+        let gaps = unreached.missing_probes(PROBES_DEMANDED_FROM);
+        assert_eq!(gaps.len(), 2, "a covering test alone is no reason: {gaps:?}");
+        assert!(unreached.section().contains("no fault deletes a segment"));
     }
 
     #[test]

@@ -30,6 +30,13 @@ struct Part {
     cost_ms: NonZero<u32>,
 }
 
+/// Returns whether a sweep that `has_run` these scenarios has run each one that the default portfolio names.
+pub(super) fn is_default(has_run: impl Fn(&str) -> bool) -> bool {
+    let Portfolio { parts } = toml::from_str(DEFAULT).expect("a test loads the default portfolio");
+    let is_directory = |part: &Part| !part.scenario.contains('/');
+    parts.iter().all(|part| is_directory(part) || has_run(&part.scenario))
+}
+
 /// Loads a portfolio, or the default one. Returns its inputs, each with its part of the runs.
 pub(super) fn load(
     file: Option<&Path>,

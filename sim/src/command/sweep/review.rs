@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::super::repro;
 use super::coverage::{EVERYTHING, Pairs, Unreached};
+use super::portfolio;
 use crate::parent::Program;
 
 /// A kind of fault that fired this often in a sweep without any effect indicates a harness bug.
@@ -40,11 +41,14 @@ impl Gaps {
             (fault.fired >= FIRED_ENOUGH || fault.armed >= ARMED_ENOUGH) && fault.effect == 0
         };
         let idle = summary.faults.iter().filter(is_idle);
+        let is_search = portfolio::is_default(|name| summary.scenarios.contains_key(name));
+        let mut missing = unreached.clone().missing(full_runs);
+        missing.extend(unreached.missing_probes(if is_search { summary.runs } else { 0 }));
         Gaps {
             faults_without_effect: idle.map(|fault| fault.name.clone()).collect(),
             faults_never_fired: never_fired(&summary.faults),
             pairs: Pairs::of(&summary.seen, summary.faults.len()),
-            missing: unreached.clone().missing(full_runs),
+            missing,
             unreached,
             empty_cells: summary.coverage.gaps(),
         }
