@@ -16,8 +16,9 @@ use mettle_core::identity::BootId;
 use mettle_core::node::Loss;
 use mettle_core::node::integrity::repair_stats::RepairMethod;
 use mettle_core::node::wait_reasons::Wait;
-use mettle_core::peer::{Condition, History};
+use mettle_core::peer::{Condition, History, Roster};
 
+use super::peers::lists;
 use super::{Boot, Effect, Exit, Part, Phase, Reply, Snapshot, Startup, StateFault};
 use crate::{planted, probe};
 
@@ -183,12 +184,24 @@ impl Startup {
                 None => self.wait(reason),
             },
             // Any peer may know of a larger cluster, so this needs them all.
-            None if has_asked_all && !self.others_have_quorum() => self.exit(Exit::BeyondHelp),
+            None if has_asked_all && !self.may_be_readmitted() => self.exit(Exit::BeyondHelp),
             None if self.may_reopen() && self.peers.waited >= REOPEN_AFTER => {
                 self.emit([Effect::List]);
             }
             None => self.wait(reason),
         }
+    }
+
+    /// Returns whether any member list gives the others a quorum. Without a leader, the adopted list may be that of a
+    /// peer that has yet to apply a promotion.
+    fn may_be_readmitted(&self) -> bool {
+        let has_quorum = |roster: &Roster| {
+            let voters = || roster.members.iter().filter(|member| !member.is_learner);
+            voters().filter(|voter| voter.id != self.id()).count() > voters().count() / 2
+        };
+        let mut rosters = self.own_rosters().filter(|(reply, _)| self.is_source(reply));
+        self.others_have_quorum()
+            || rosters.any(|(_, roster)| lists(roster, self.id()) && has_quorum(roster))
     }
 
     fn may_reopen(&self) -> bool {
