@@ -14,6 +14,8 @@ use crate::view::Supplies;
 pub(crate) struct Tolerance {
     pub(crate) survives_escapes: bool,
     pub(crate) delays: Vec<[u64; 2]>,
+    /// `None` unless the run is repeated after a counting loop.
+    pub(crate) loops: Option<Vec<[u64; 2]>>,
 }
 
 /// An executable, with everything that it finds on its machine.
@@ -124,9 +126,16 @@ impl Command {
 
     /// Makes a thread sleep for 50 ms before each computation at which an equal run got [stuck](Notice::Stuck).
     ///
-    /// A loop that counts its turns cannot be preempted repeatably. But if the other threads run first, it need not wait.
+    /// A loop whose state never repeats cannot be preempted repeatably. But if the other threads run first, it need not wait.
     pub fn delays(mut self, places: Vec<[u64; 2]>) -> Command {
         self.tolerance.delays = places;
+        self
+    }
+
+    /// Preempts threads in the [counting loops](Notice::CountingLoop) that equal runs have met, and ends at a new one.
+    #[doc(hidden)]
+    pub fn counting_loops(mut self, loops: Vec<[u64; 2]>) -> Command {
+        self.tolerance.loops = Some(loops);
         self
     }
 

@@ -7,7 +7,7 @@ use mettle_kernel::Sink;
 pub(crate) struct Lines([Vec<u8>; 3]);
 
 /// Returns the maximum length of a line, in bytes. The rest becomes further lines.
-fn limit(sink: Sink) -> usize {
+pub(crate) fn limit(sink: Sink) -> usize {
     if sink == Sink::Log { 16 << 10 } else { 1 << 20 }
 }
 

@@ -29,6 +29,9 @@ const RECORD_NS: u64 = 10_000_000;
 /// The longest delay of a connection that catches up (ns).
 const CATCH_UP_NS_MAX: u64 = 3_600_000_000_000;
 
+/// A child that has run for this long may be a second server (ns). Shorter ones are commands whose failure is an answer.
+const SIDECAR_NS: u64 = 500_000_000;
+
 /// The signals by which a process crashes.
 const CRASHES: [i32; 5] = [libc::SIGABRT, libc::SIGBUS, libc::SIGFPE, libc::SIGILL, libc::SIGSEGV];
 
@@ -316,13 +319,30 @@ impl Process {
         }
     }
 
+    /// Other processes may share the robust mutexes of one that ends.
+    fn abandon_mutexes(&self, process: ProcessId) {
+        if let Some(Running { space, .. }) =
+            self.threads.values().find(|thread| thread.process == process)
+        {
+            with_memory(&**space, || self.kernel.lock().abandon_mutexes_of(process));
+        }
+    }
+
     fn end_child(&mut self, process: ProcessId, status: ExitStatus) {
+        self.abandon_mutexes(process);
         self.remove_threads(process);
         let mut kernel = self.kernel.lock();
-        if let ExitStatus::Signal(signal) = status
-            && CRASHES.contains(&signal)
-        {
-            self.traced().notify(Notice::Crash(kernel.processes[process].name(), signal));
+        let child = &kernel.processes[process];
+        let is_sidecar = kernel.is_beside_leader(process)
+            && child.started_ns + SIDECAR_NS <= kernel.clocks.now_ns();
+        match status {
+            ExitStatus::Signal(signal) if CRASHES.contains(&signal) => {
+                self.traced().notify(Notice::Crash(child.name(), signal));
+            }
+            ExitStatus::Code(1..) if is_sidecar => {
+                self.traced().notify(Notice::SidecarFailed(child.name()));
+            }
+            _ => {}
         }
         kernel.end_child(process, status);
     }

@@ -44,6 +44,12 @@ pub enum Notice<'a> {
     /// An `open` has failed with EIO or ENOSPC.
     #[doc(hidden)]
     FailedOpen,
+    /// A process with this name has run beside the first of its host for a while, and has exited with an error.
+    #[doc(hidden)]
+    SidecarFailed(&'a str),
+    /// A thread waits in a loop that counts its turns, which ends the run. These are an address in it, and the code there.
+    #[doc(hidden)]
+    CountingLoop([u64; 2]),
 }
 
 /// How a process ended, as its parent would see it.

@@ -120,6 +120,12 @@ impl World {
         *backend::locked(&backend::DELAYS) = places;
     }
 
+    /// Preempts commands in the counting loops that equal runs have met, and ends the run at a new one.
+    #[doc(hidden)]
+    pub fn watch_counting_loops(&self, loops: Vec<[u64; 2]>) {
+        *backend::locked(&backend::LOOPS) = Some(loops);
+    }
+
     /// Gives access to the holds of threads. `access` must not call the world.
     #[doc(hidden)]
     pub fn holds<T>(&self, access: impl FnOnce(&mut Holds) -> T) -> T {

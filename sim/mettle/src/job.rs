@@ -36,6 +36,8 @@ pub(crate) struct Job {
     pub(crate) keeps_all_events: bool,
     /// The computations at which earlier attempts at this run got stuck.
     pub(crate) delays: Vec<[u64; 2]>,
+    /// The counting loops that they have met.
+    pub(crate) loops: Vec<[u64; 2]>,
     /// The index of the crash whose disk is wanted. It is sent with a fixed width, so that it moves no allocation.
     #[serde(skip)]
     pub(crate) exported_crash: Option<usize>,
@@ -96,8 +98,16 @@ pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> Result<T,
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Aborted {
     pub(crate) reason: String,
-    /// The computation that would not end, if that is the reason.
-    pub(crate) stuck: Option<[u64; 2]>,
+    pub(crate) stuck: Option<Stuck>,
+}
+
+/// A computation that would not end. Another attempt at the run can avoid it.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum Stuck {
+    /// A thread's number, and its count of stops.
+    Computing([u64; 2]),
+    /// An address in a loop that counts its turns, and the code there.
+    Counting([u64; 2]),
 }
 
 /// The result of a run that has a verdict.

@@ -149,8 +149,15 @@ fn require_verdict(
 fn escapes(state: &State, job: &Job) -> Option<String> {
     let lines: Vec<String> =
         state.escapes.iter().map(|(host, reason)| format!("{host}: {reason}")).collect();
-    let remedy =
-        "turn those features off; `.allow_escapes()` lets such calls fail with ENOSYS instead";
+    let remedy = if state
+        .escapes
+        .iter()
+        .any(|(_, reason)| mettle_kernel::unsupported::may_be_awaited(reason))
+    {
+        "turn those features off"
+    } else {
+        "turn those features off; `.allow_escapes()` lets such calls fail with ENOSYS instead"
+    };
     (!lines.is_empty() && !job.rules.waived.contains(NO_ESCAPE))
         .then(|| format!("{}\n  remedy   {remedy}", lines.join("\n  ")))
 }

@@ -174,6 +174,9 @@ fn notes(system: &System, state: &State) -> Vec<Finding> {
     let others = others.chain(
         state.escapes.iter().map(|(_, reason)| format!("a call that failed with ENOSYS: {reason}")),
     );
+    let others = others.chain(state.failed_sidecars.iter().map(|name| {
+        format!("a node's process `{name}`, which exited with an error: only the first process must stay up")
+    }));
     let keys = system
         .conditions
         .iter()

@@ -37,6 +37,16 @@ pub enum Error {
         /// The limit, in CPU time.
         limit: Duration,
     },
+    /// A thread waits in a loop that counts its turns, and that the guest was not told of.
+    #[error(
+        "a thread waits in a loop that makes no system call and counts its turns, at {address:#x}"
+    )]
+    CountingLoop {
+        /// An instruction that every turn passes. It is the same in equal runs.
+        address: u64,
+        /// The first bytes there.
+        code: u64,
+    },
     /// The guest did something that cannot be simulated.
     #[error("{0} is not simulated")]
     Unsupported(&'static str),

@@ -27,12 +27,14 @@ pub struct Program {
     pub args: Vec<OsString>,
     /// The whole environment. The guest sees it sorted by name.
     pub env: Vec<(OsString, OsString)>,
-    /// Determines `AT_RANDOM` and the steps of `rdtsc`.
+    /// Determines `AT_RANDOM`, the steps of `rdtsc`, and the values of `rdrand`.
     pub seed: u64,
     /// The user and group id in the auxiliary vector.
     pub user: u32,
     /// The real CPU time that a thread may use between two stops.
     pub compute_limit: Duration,
+    /// Whether `cpuid` is trapped, if the machine can do that. Tests turn it off to act as one that cannot.
+    pub hides_cpu: bool,
 }
 
 impl Program {
@@ -45,6 +47,7 @@ impl Program {
             seed: 0,
             user: 0,
             compute_limit: Duration::from_secs(10),
+            hides_cpu: true,
         }
     }
 

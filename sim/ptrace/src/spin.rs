@@ -40,7 +40,8 @@ pub(crate) fn park(
     Ok(walk(tracee, registers, least)?.map(|_| period))
 }
 
-type State = [u64; 20];
+/// The instruction pointer, the stack pointer, the other general registers, the flags, and two segment bases.
+pub(crate) type State = [u64; 20];
 
 fn state(r: &Registers) -> State {
     [
@@ -50,7 +51,7 @@ fn state(r: &Registers) -> State {
 }
 
 /// Returns the state before each of the next `count` instructions, unless one cannot be stepped.
-fn walk(
+pub(crate) fn walk(
     tracee: &mut Tracee,
     registers: &mut Registers,
     count: usize,

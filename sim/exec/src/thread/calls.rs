@@ -1,15 +1,19 @@
 //! The calls that the kernel leaves to its backend: memory, and the probes of a starting runtime.
 
-use mettle_kernel::process::FIRST_ID;
-use mettle_kernel::{Call, Failure, Guest as _, Outcome, errno, escape, unsupported};
+use mettle_kernel::{
+    Arg, Call, Failure, Guest as _, Notice, Outcome, Sink, errno, escape, unsupported,
+};
+use mettle_ptrace::voidstar;
 
 use super::{End, Thread, YIELDING_NS_MAX};
+use crate::lines;
 
 /// The calls that an older kernel, or one that is built without some part, lacks. Runtimes probe for them, and do without.
 const ABSENT: [i64; 21] = [
     libc::SYS_add_key,
     libc::SYS_bpf,
     libc::SYS_clone3,
+    libc::SYS_futex_waitv,
     libc::SYS_get_mempolicy,
     libc::SYS_io_setup,
     libc::SYS_io_uring_setup,
@@ -20,8 +24,7 @@ const ABSENT: [i64; 21] = [
     libc::SYS_mincore,
     libc::SYS_openat2,
     libc::SYS_perf_event_open,
-    libc::SYS_pidfd_open,
-    libc::SYS_pidfd_send_signal,
+    libc::SYS_pidfd_getfd,
     libc::SYS_pkey_alloc,
     libc::SYS_rseq,
     libc::SYS_sched_getattr,
@@ -29,6 +32,8 @@ const ABSENT: [i64; 21] = [
     libc::SYS_set_mempolicy,
     libc::SYS_userfaultfd,
 ];
+
+const ROBUST_HEAD_BYTES: usize = 24;
 
 impl Thread<'_> {
     pub(super) fn serve(&mut self, call: Call) -> Outcome {
@@ -39,7 +44,7 @@ impl Thread<'_> {
             libc::SYS_vfork => self.clone_with(libc::CLONE_VM | libc::CLONE_VFORK | libc::SIGCHLD),
             libc::SYS_set_tid_address => {
                 self.exit_word = a;
-                Ok(FIRST_ID + self.sys.me)
+                Ok(self.sys.thread().tid)
             }
             libc::SYS_sched_yield => {
                 self.back_off(0, YIELDING_NS_MAX);
@@ -61,8 +66,18 @@ impl Thread<'_> {
                 .caller
                 .forward(call)
                 .inspect(|at| self.sys.note_remap([a.size(), b.size()], [*at, c.size()])),
-            // The list matters only if a thread ends while it holds a robust mutex.
-            libc::SYS_set_robust_list => Ok(0),
+            libc::SYS_set_robust_list if b.size() != ROBUST_HEAD_BYTES => errno(libc::EINVAL),
+            libc::SYS_set_robust_list => {
+                self.sys.thread().robust_list = a;
+                Ok(0)
+            }
+            // musl asks this to find out whether robust mutexes work.
+            libc::SYS_get_robust_list if a.int() == 0 => {
+                b.write(self.sys.thread().robust_list)?;
+                c.write(ROBUST_HEAD_BYTES as u64)?;
+                Ok(0)
+            }
+            voidstar::REPORT_CALL => self.report_assertion(a, b.size()),
             number if ABSENT.contains(&number) => errno(libc::ENOSYS),
             // As on a file system without extended attributes.
             number if unsupported::name(number).ends_with("xattr") => errno(libc::EOPNOTSUPP),
@@ -79,7 +94,20 @@ impl Thread<'_> {
         }
     }
 
+    /// Receives one JSON text from an SDK.
+    fn report_assertion(&mut self, text: Arg, len: usize) -> Outcome {
+        if len > lines::limit(Sink::Assertions) {
+            return escape("an assertion has more than 1 MiB, which is the limit");
+        }
+        let mut bytes = Vec::new();
+        text.read_into(len, &mut bytes)?;
+        self.caller.traced.notify(Notice::Assertion(&String::from_utf8_lossy(&bytes)));
+        Ok(0)
+    }
+
     pub(super) fn exit(&mut self) -> End {
+        let me = self.sys.me;
+        self.sys.abandon_mutexes(me);
         if self.exit_word.write(0_i32).is_ok() {
             self.sys.wake_joiner(self.exit_word);
         }

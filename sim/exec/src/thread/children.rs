@@ -1,7 +1,6 @@
 //! The calls that start a thread, a process or another program.
 
 use libc::{CLONE_CHILD_CLEARTID, CLONE_CHILD_SETTID, CLONE_PARENT_SETTID, CLONE_SETTLS};
-use mettle_kernel::process::FIRST_ID;
 use mettle_kernel::{Arg, Call, Outcome, errno, escape};
 use mettle_ptrace::{Error, ThreadId};
 
@@ -17,6 +16,7 @@ const OPTIONAL: i32 = CLONE_SETTLS
     | CLONE_PARENT_SETTID
     | CLONE_CHILD_SETTID
     | CLONE_CHILD_CLEARTID
+    | libc::CLONE_PIDFD
     | libc::CLONE_SYSVSEM
     | libc::CLONE_DETACHED;
 
@@ -31,8 +31,15 @@ impl Thread<'_> {
     ) -> Outcome {
         let (shared, exit_signal) =
             (flags.int() & !(OPTIONAL | libc::CSIGNAL), flags.int() & libc::CSIGNAL);
+        let wants_pidfd = flags.int() & libc::CLONE_PIDFD != 0;
+        if wants_pidfd {
+            self.sys.check_descriptor_limit()?;
+        }
         let (process, id) = match shared {
             _ if exit_signal > 64 => return errno(libc::EINVAL),
+            _ if wants_pidfd && flags.int() & (libc::CLONE_THREAD | CLONE_PARENT_SETTID) != 0 => {
+                return errno(libc::EINVAL);
+            }
             0 | VFORK => self.sys.fork(exit_signal, shared == VFORK)?,
             THREAD => {
                 let process = self.sys.process_id();
@@ -52,22 +59,25 @@ impl Thread<'_> {
             }
         };
         let (space, registers) = copied.map_err(|error| self.abandon(error))?;
+        let tid = self.sys.threads[&id].tid;
         let words = [
             (self.caller.space, given(CLONE_PARENT_SETTID, parent_word)),
             (&space, given(CLONE_CHILD_SETTID, child_word)),
         ];
         for (space, word) in words.into_iter().filter_map(|(space, word)| Some((space, word?))) {
             // Linux ignores an invalid address here.
-            let _ =
-                space.0.borrow().write(word.size() as u64, &((FIRST_ID + id) as i32).to_ne_bytes());
+            let _ = space.0.borrow().write(word.size() as u64, &(tid as i32).to_ne_bytes());
         }
         let exit_word = given(CLONE_CHILD_CLEARTID, child_word).unwrap_or(Arg::NULL);
         self.caller
             .pause(&mut self.sys, Pause::Cloned(NewThread { id, space, registers, exit_word }));
+        if wants_pidfd {
+            parent_word.write(self.sys.add_pidfd(process, 0)? as i32)?;
+        }
         if shared == VFORK {
             self.sys.await_own_memory(process);
         }
-        Ok(FIRST_ID + id)
+        Ok(tid)
     }
 
     /// Ends the run, because the kernel has a thread that the real machine cannot provide.

@@ -12,7 +12,7 @@ use mettle_kernel::holds::Hold;
 use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
 use mettle_kernel::signal::{Delivery, SignalInfo};
 use mettle_kernel::{Arg, Call, ExitStatus, Failure, Notice, Prediction, Sys, unsupported};
-use mettle_ptrace::{Clock, Guest, Handler, Stop};
+use mettle_ptrace::{Clock, Error, Guest, Handler, Stop};
 
 use crate::guest::{Caller, NewThread, Pause};
 
@@ -55,8 +55,8 @@ pub(crate) enum End {
     Escape(String),
 }
 
-impl From<mettle_ptrace::Error> for End {
-    fn from(error: mettle_ptrace::Error) -> End {
+impl From<Error> for End {
+    fn from(error: Error) -> End {
         End::Escape(error.to_string())
     }
 }
@@ -160,10 +160,15 @@ impl<'a> Thread<'a> {
             if self.may_freeze() { self.reads.min(self.is_reading.into()) } else { self.reads };
         let mut clock = Clock::new(monotonic_ns, wall_ns, READ_NS, allowed);
         self.offer_answers();
-        let (stop, hold) = self.resume(&mut clock, attempt).inspect_err(|error| {
-            if matches!(error, mettle_ptrace::Error::Stuck { .. }) {
-                traced.notify(Notice::Stuck(place));
+        if let Some(loops) = &traced.tolerance.loops {
+            self.guest().watch_counting_loops(loops)?;
+        }
+        let (stop, hold) = self.resume(&mut clock, attempt).inspect_err(|error| match *error {
+            Error::Stuck { .. } => traced.notify(Notice::Stuck(place)),
+            Error::CountingLoop { address, code } => {
+                traced.notify(Notice::CountingLoop([address, code]));
             }
+            _ => {}
         })?;
         let answered = self.fulfil_answers();
         if matches!(stop, Stop::Call(call) if self.was_predicted(call)) {

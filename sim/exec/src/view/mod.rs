@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use mettle_kernel::{Contents, DATA_DIR, ETC_DIR, Outcome, Provided, Sink, errno, escape};
+use mettle_ptrace::voidstar;
 use mettle_world::host::Host;
 
 use crate::files::{UsedFiles, unreadable};
@@ -136,6 +137,9 @@ impl View {
         }
         // On a virtual machine with this device, AWS-LC seeds from the kernel. Its jitter source would trap for a second.
         files.insert("/dev/sysgenid".into(), Bytes::from_static(&[0; 4]));
+        if !assertions.is_empty() {
+            files.insert(voidstar::PATH.into(), Bytes::from_static(voidstar::image()));
+        }
         let (etc, files) = files.into_iter().partition(|it| initial::is_in_etc(&it.0, &mounts));
         Ok(View { files, etc, mounts, libraries, assertions, used, found: RefCell::default() })
     }

@@ -14,7 +14,6 @@ use mettle_world::stream::Streams;
 use mettle_world::trace::Kind;
 
 use crate::Sys;
-use crate::process::FIRST_ID;
 use crate::scheduler::{Deadline, Wait};
 use search::Search;
 
@@ -135,13 +134,12 @@ impl Sys<'_> {
     /// Decides whether the caller is held, at a stop in the code that `place` identifies. Unless it `can_step`, the
     /// point is that stop. Call it only if the caller [may be held](Sys::may_hold).
     pub fn attempt_hold(&mut self, place: u32, can_step: bool) -> Option<Attempt> {
-        let member = self.host().member()?;
+        let member = self.host().member().filter(|_| self.has_neighbour_thread())?;
         let now_ns = self.clocks.now_ns();
         if let Some(hold) = self.holds.listed_at(member, place, now_ns) {
             return (can_step || hold.point == Point::Stop).then_some(Attempt::Hold(hold));
         }
-        let attempt = self.holds.searches.get_mut(&member)?.at_stop(place, now_ns, can_step)?;
-        self.has_neighbour_thread().then_some(attempt)
+        self.holds.searches.get_mut(&member)?.at_stop(place, now_ns, can_step)
     }
 
     /// Decides whether the caller is held at an atomic instruction, during [`Attempt::Atomics`].
@@ -165,7 +163,7 @@ impl Sys<'_> {
             search.count_hold(start_ns, length_ns);
         }
         self.holds.listed.retain(|listed| *listed != hold);
-        let thread_id = FIRST_ID + self.me;
+        let thread_id = self.thread().tid;
         let event = format_args!("hold thread {thread_id} for {length_ns} ns");
         self.trace.record(start_ns, Some(member), Kind::Fault, event);
         let thread_name = self.thread().name.clone();
@@ -183,7 +181,8 @@ impl Sys<'_> {
     /// Holding a node's only thread would just be a short pause.
     fn has_neighbour_thread(&self) -> bool {
         let leader = self.process().leader;
-        let mut others = self.threads.iter().filter(|(id, _)| **id != self.me);
+        let younger = self.threads.range(self.processes[leader].main_thread..);
+        let mut others = younger.filter(|(id, _)| **id != self.me);
         others.any(|(_, thread)| self.processes[thread.process].leader == leader)
     }
 }

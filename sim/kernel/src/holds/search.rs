@@ -23,10 +23,16 @@ const LONGEST_NS: [u64; 6] = [
     50 * MILLISECOND,
 ];
 const OCTAVES: u64 = 8;
+/// The longest hold begins at this (ns), and grows by one part in `GROWTH_PARTS` of the time for which the node has had
+/// several threads. So a short program gets many short holds instead of a few long ones.
+const FIRST_LONGEST_NS: u64 = 2 * MILLISECOND;
+const GROWTH_PARTS: u64 = 32;
 /// Each seed holds threads for at most one of these parts of the time, over all nodes.
 const TIME_PARTS: [u64; 4] = [2, 2, 4, 16];
-/// Each hold adds this to the mean time between two (ns), so their number grows with the root of a run's length.
+/// After the first holds, each adds this to the mean time between two (ns). So their number grows with the root of a
+/// run's length.
 const THINNING_NS: u64 = 50 * MICROSECOND;
+const UNTHINNED_HOLDS: u64 = 200;
 /// A place that was not passed for this long counts as new (ns).
 const MEMORY_NS: u64 = 200 * MILLISECOND;
 /// Maximum number of places that are remembered.
@@ -49,6 +55,8 @@ pub(super) struct Search {
     member: Member,
     random: TimeKeyedRng,
     longest_ns: u64,
+    /// The time of its first stop beside another thread (ns).
+    began_ns: Option<u64>,
     /// Its threads are held for at most one part in this many of the time.
     time_parts: u64,
     /// Whether this seed holds threads between their stops.
@@ -80,6 +88,7 @@ impl Search {
             member,
             random: streams.dice("holds", member.into(), 0),
             longest_ns: pick(&LONGEST_NS),
+            began_ns: None,
             time_parts: pick(&TIME_PARTS) * u64::from(members),
             steps: style.below(3) > 0,
             passed_ns: BTreeMap::new(),
@@ -94,14 +103,16 @@ impl Search {
 
     pub(super) fn at_stop(&mut self, place: u32, now_ns: u64, can_step: bool) -> Option<Attempt> {
         self.effort_left += 1;
+        self.began_ns.get_or_insert(now_ns);
         let (weight, passed_ns) = self.visit(place, now_ns);
         let can_step = can_step && self.steps && self.effort_left > 0;
         let looks = can_step && self.draws(weight * LOOKS_PER_HOLD, now_ns);
         if !looks && !self.draws(weight, now_ns) {
             return None;
         }
+        let longest_ns = self.longest_at(now_ns);
         let stream = self.random.at(now_ns);
-        let length_ns = log_uniform(stream, self.longest_ns, OCTAVES);
+        let length_ns = log_uniform(stream, longest_ns, OCTAVES);
         let point = if can_step && stream.below(4) == 0 {
             Point::Steps(log_uniform(stream, 1 << STEP_OCTAVES, STEP_OCTAVES) as u32)
         } else {
@@ -127,9 +138,14 @@ impl Search {
     }
 
     pub(super) fn count_hold(&mut self, now_ns: u64, length_ns: u64) {
-        let unused_from_ns = self.next_ns.max(now_ns.saturating_sub(self.longest_ns));
+        let unused_from_ns = self.next_ns.max(now_ns.saturating_sub(self.longest_at(now_ns)));
         self.next_ns = unused_from_ns + length_ns * self.time_parts;
         self.holds += 1;
+    }
+
+    fn longest_at(&self, now_ns: u64) -> u64 {
+        let elapsed_ns = self.began_ns.map_or(0, |began_ns| now_ns - began_ns);
+        self.longest_ns.min(FIRST_LONGEST_NS + elapsed_ns / GROWTH_PARTS)
     }
 
     /// Returns the weight of a visit, and the time of the one before (ns).
@@ -152,8 +168,9 @@ impl Search {
         if now_ns < self.next_ns {
             return false;
         }
-        let mean_ns = self.longest_ns * 3 / 2 / OCTAVES;
-        let spacing_ns = (mean_ns * self.time_parts).max(self.holds * THINNING_NS);
+        let mean_ns = self.longest_at(now_ns) * 3 / 2 / OCTAVES;
+        let thinned_ns = self.holds.saturating_sub(UNTHINNED_HOLDS) * THINNING_NS;
+        let spacing_ns = (mean_ns * self.time_parts).max(thinned_ns);
         let total = (self.recent_weight / MEMORY_NS).max(1) * spacing_ns;
         self.random.at(now_ns).below(total.max(2 * weight)) < weight
     }

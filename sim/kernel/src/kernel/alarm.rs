@@ -2,7 +2,7 @@
 
 use super::descriptor::{Kind, ObjectId};
 use super::poll::Readiness;
-use super::process::{FIRST_ID, ThreadId};
+use super::process::ThreadId;
 use super::signal::Origin;
 use super::time::{SECOND, timeval};
 use super::timerfd::Timer;
@@ -165,12 +165,11 @@ impl Sys<'_> {
             Arg::NULL => [id, 0, libc::SIGALRM, libc::SIGEV_SIGNAL, 0],
             _ => event.read()?,
         };
-        let thread = (thread as usize).wrapping_sub(FIRST_ID);
-        let is_own = self.threads.get(&thread).is_some_and(|it| it.process == self.process_id());
+        let thread = self.thread_with_tid(self.process_id(), thread);
         let (signal, thread) = match (way, signal) {
             (libc::SIGEV_NONE, _) => (0, None),
             (libc::SIGEV_SIGNAL, 1..=64) => (signal, None),
-            (libc::SIGEV_THREAD_ID, 1..=64) if is_own => (signal, Some(thread)),
+            (libc::SIGEV_THREAD_ID, 1..=64) if thread.is_some() => (signal, thread),
             _ => return errno(libc::EINVAL),
         };
         place.write(id)?;

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 use super::credentials::Credentials;
 use super::machine::CPUS;
-use super::process::{FIRST_ID, THREADS_MAX};
+use super::process::THREADS_MAX;
+use super::time::{TICK_NS, timespec};
 use super::{Kernel, Outcome, Sys, descriptor, errno, escape};
 use crate::raw::{Arg, Call};
 
@@ -71,7 +72,9 @@ impl Sys<'_> {
                 a.int() as u32 & 0o777,
             ) as usize),
             libc::SYS_prlimit64 => self.prlimit(a, b.int() as u32, c, d),
-            libc::SYS_prctl => self.prctl(a.int(), b),
+            libc::SYS_prctl => {
+                self.capability_control(a.int(), b, c).unwrap_or_else(|| self.prctl(a.int(), b))
+            }
             libc::SYS_getcpu => self.getcpu(a, b),
             libc::SYS_sched_getaffinity | libc::SYS_sched_setaffinity
                 if b.size() < size_of::<u64>() =>
@@ -79,7 +82,7 @@ impl Sys<'_> {
                 errno(libc::EINVAL)
             }
             libc::SYS_sched_getaffinity => self
-                .attributes_of(a)
+                .attributes_of(a.int())
                 .and_then(|it| Ok(c.write(it.cpus).map(|()| size_of::<u64>())?)),
             libc::SYS_sched_setaffinity => self.set_affinity(a, c),
             libc::SYS_getpriority | libc::SYS_setpriority
@@ -88,12 +91,23 @@ impl Sys<'_> {
                 escape("the priorities of groups and users are not simulated")
             }
             // The result is offset, so that it is never negative.
-            libc::SYS_getpriority => self.attributes_of(b).map(|it| (20 - it.nice) as usize),
+            libc::SYS_getpriority => self.attributes_of(b.int()).map(|it| (20 - it.nice) as usize),
             libc::SYS_setpriority => {
-                self.attributes_of(b).map(|it| it.nice = c.int().clamp(-20, 19)).and(Ok(0))
+                self.attributes_of(b.int()).map(|it| it.nice = c.int().clamp(-20, 19)).and(Ok(0))
             }
-            libc::SYS_sched_getscheduler => self.attributes_of(a).map(|it| it.policy as usize),
-            libc::SYS_sched_getparam => b.write(0i32).map(|()| 0).map_err(Into::into),
+            libc::SYS_sched_getscheduler => {
+                self.attributes_of(a.int()).map(|it| it.policy as usize)
+            }
+            libc::SYS_sched_setparam => self
+                .attributes_of(a.int())
+                .map(drop)
+                .and_then(|()| if b.read::<i32>()? == 0 { Ok(0) } else { errno(libc::EINVAL) }),
+            libc::SYS_sched_rr_get_interval => self
+                .attributes_of(a.int())
+                .and_then(|_| Ok(b.write(timespec(TICK_NS)).map(|()| 0)?)),
+            libc::SYS_sched_getparam => {
+                self.attributes_of(a.int()).and_then(|_| Ok(b.write(0i32).map(|()| 0)?))
+            }
             libc::SYS_sched_get_priority_min | libc::SYS_sched_get_priority_max => match a.int() {
                 libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE => Ok(0),
                 libc::SCHED_FIFO | libc::SCHED_RR if number == libc::SYS_sched_get_priority_min => {
@@ -106,7 +120,7 @@ impl Sys<'_> {
             libc::SYS_ioprio_get | libc::SYS_ioprio_set => Ok(0),
             libc::SYS_sched_setscheduler => match b.int() & !libc::SCHED_RESET_ON_FORK {
                 libc::SCHED_OTHER | libc::SCHED_BATCH | libc::SCHED_IDLE => {
-                    self.attributes_of(a).map(|it| it.policy = b.int()).and(Ok(0))
+                    self.attributes_of(a.int()).map(|it| it.policy = b.int()).and(Ok(0))
                 }
                 libc::SCHED_FIFO | libc::SCHED_RR => errno(libc::EPERM),
                 _ => errno(libc::EINVAL),
@@ -116,21 +130,22 @@ impl Sys<'_> {
     }
 
     /// Finds a thread of the host by its simulated id, or by the real one that glibc has stored.
-    fn attributes_of(&mut self, id: Arg) -> Outcome<&mut ThreadAttributes> {
-        let (id, leader) = (id.int() as usize, self.process().leader);
+    pub(super) fn attributes_of(&mut self, id: i32) -> Outcome<&mut ThreadAttributes> {
+        let Ok(id) = usize::try_from(id) else { return errno(libc::EINVAL) };
+        let leader = self.process().leader;
         if id == 0 {
             return Ok(&mut self.thread().attributes);
         }
         let Kernel { threads, processes, .. } = &mut **self;
         let mut threads =
             threads.iter_mut().filter(|(_, it)| processes[it.process].leader == leader);
-        let found = threads.find(|(own, it)| FIRST_ID + **own == id || it.real_id == id);
+        let found = threads.find(|(_, thread)| [thread.tid, thread.real_id].contains(&id));
         found.map_or_else(|| errno(libc::ESRCH), |(_, thread)| Ok(&mut thread.attributes))
     }
 
     fn set_affinity(&mut self, thread: Arg, set: Arg) -> Outcome {
         let cpus @ 1.. = set.read::<u64>()? & ALL_CPUS else { return errno(libc::EINVAL) };
-        self.attributes_of(thread)?.cpus = cpus;
+        self.attributes_of(thread.int())?.cpus = cpus;
         Ok(0)
     }
 
@@ -192,12 +207,8 @@ impl Sys<'_> {
             }
             libc::PR_GET_PDEATHSIG => argument.write(self.process().family.orphan_signal)?,
             libc::PR_GET_DUMPABLE => return Ok(1),
-            // A mapping's name shows only in /proc, and a timer need not use its slack. There are no core dumps, and no
-            // program gains privileges.
-            libc::PR_SET_VMA
-            | libc::PR_SET_TIMERSLACK
-            | libc::PR_SET_DUMPABLE
-            | libc::PR_SET_NO_NEW_PRIVS => {}
+            // A mapping's name shows only in /proc, and a timer need not use its slack. There are no core dumps.
+            libc::PR_SET_VMA | libc::PR_SET_TIMERSLACK | libc::PR_SET_DUMPABLE => {}
             // Callers expect this from a kernel that lacks an option.
             _ => return errno(libc::EINVAL),
         }

@@ -1,8 +1,12 @@
 //! `fcntl` and `ioctl`.
 
 use super::descriptor::{Kind, Object};
+use super::guest::Sink;
 use super::{Outcome, Sys, errno, escape};
 use crate::raw::Arg;
+
+/// The size of the kernel's `termios`.
+const TERMIOS_BYTES: usize = 36;
 
 impl Sys<'_> {
     pub(super) fn fcntl(&mut self, fd: i32, command: i32, argument: Arg) -> Outcome {
@@ -55,8 +59,13 @@ impl Sys<'_> {
             libc::FIONREAD => argument.write(match kind {
                 Kind::Socket(socket) => socket.available(),
                 Kind::Pipe(_) => self.pipe_len(id),
+                Kind::Inotify(inotify) => Ok(inotify.unread_bytes()),
                 _ => errno(libc::ENOTTY),
             }? as i32)?,
+            // A C library flushes each line for a terminal. Otherwise a kill would lose the assertions in its buffer.
+            libc::TCGETS if matches!(kind, Kind::Output(Sink::Assertions)) => {
+                argument.write_bytes(&[0; TERMIOS_BYTES])?;
+            }
             // The range is that of the requests for sockets and interfaces.
             request @ 0x8900..=0x89ff if matches!(kind, Kind::Socket(_)) => {
                 return self.interface_ioctl(request, argument);

@@ -1,5 +1,6 @@
 //! The user and group ids of a thread. They decide who owns a new file, and which ids it may take, but no access.
 
+use super::capabilities::{Capabilities, SET_GID, SET_UID};
 use super::{Outcome, Sys, errno};
 use crate::raw::{Arg, Call};
 
@@ -8,18 +9,36 @@ const GROUP: usize = 1;
 /// Maximum number of supplementary groups, as on Linux.
 const GROUPS_MAX: usize = 65_536;
 
-/// The real, effective and saved ids of the user, and then those of the group.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Credentials([[u32; 3]; 2]);
+#[derive(Clone, Copy)]
+pub(super) struct Credentials {
+    /// The real, effective and saved ids of the user, and then those of the group.
+    ids: [[u32; 3]; 2],
+    pub(super) capabilities: Capabilities,
+}
+
+impl Default for Credentials {
+    fn default() -> Credentials {
+        Credentials::of(0)
+    }
+}
 
 impl Credentials {
     pub(super) fn of(user: u32) -> Credentials {
-        Credentials([[user; 3]; 2])
+        Credentials { ids: [[user; 3]; 2], capabilities: Capabilities::of(user) }
     }
 
     /// Returns the effective user and group.
     pub(super) fn effective(self) -> [u32; 2] {
-        self.0.map(|[_, id, _]| id)
+        self.ids.map(|[_, id, _]| id)
+    }
+
+    pub(super) fn follow_exec(&mut self) {
+        self.capabilities.follow_exec(self.ids[USER]);
+    }
+
+    /// Returns whether it may take any user, or any group.
+    fn may_set(self, kind: usize) -> bool {
+        self.capabilities.has([SET_UID, SET_GID][kind])
     }
 }
 
@@ -43,7 +62,7 @@ impl Sys<'_> {
         &mut self,
         Call { number, args: [a, b, c, ..] }: Call,
     ) -> Option<Outcome> {
-        let id = |kind: usize, index: usize| Ok(self.credentials().0[kind][index] as usize);
+        let id = |kind: usize, index: usize| Ok(self.credentials().ids[kind][index] as usize);
         Some(match number {
             libc::SYS_getuid => id(USER, 0),
             libc::SYS_geteuid => id(USER, 1),
@@ -60,35 +79,42 @@ impl Sys<'_> {
             libc::SYS_getgroups => self.getgroups(a.int(), b),
             libc::SYS_setgroups => self.setgroups(a.int() as usize, b),
             libc::SYS_capget => self.capget(a, b),
+            libc::SYS_capset => self.capset(a, b),
             _ => return None,
         })
     }
 
     fn write_ids(&self, kind: usize, places: [Arg; 3]) -> Outcome {
-        places.into_iter().zip(self.credentials().0[kind]).try_for_each(|(at, id)| at.write(id))?;
+        places
+            .into_iter()
+            .zip(self.credentials().ids[kind])
+            .try_for_each(|(at, id)| at.write(id))?;
         Ok(0)
     }
 
     fn set_ids(&mut self, kind: usize, wanted: [Option<u32>; 3]) -> Outcome {
-        let is_root = self.user() == 0;
-        let ids = &mut self.thread().attributes.credentials.0[kind];
-        if !is_root && wanted.iter().flatten().any(|id| !ids.contains(id)) {
+        let credentials = &mut self.thread().attributes.credentials;
+        let old = credentials.ids[kind];
+        if !credentials.may_set(kind) && wanted.iter().flatten().any(|id| !old.contains(id)) {
             return errno(libc::EPERM);
         }
-        *ids = std::array::from_fn(|index| wanted[index].unwrap_or(ids[index]));
+        credentials.ids[kind] = std::array::from_fn(|index| wanted[index].unwrap_or(old[index]));
+        if kind == USER {
+            credentials.capabilities.follow_users(old, credentials.ids[USER]);
+        }
         Ok(0)
     }
 
     fn set_id(&mut self, kind: usize, id: Arg) -> Outcome {
         match given(id) {
             None => errno(libc::EINVAL),
-            id if self.user() == 0 => self.set_ids(kind, [id; 3]),
+            id if self.credentials().may_set(kind) => self.set_ids(kind, [id; 3]),
             id => self.set_ids(kind, [None, id, None]),
         }
     }
 
     fn set_two_ids(&mut self, kind: usize, [real, effective]: [Option<u32>; 2]) -> Outcome {
-        let old = self.credentials().0[kind];
+        let old = self.credentials().ids[kind];
         let saves = real.is_some() || effective.is_some_and(|id| id != old[0]);
         self.set_ids(kind, [real, effective, saves.then_some(effective.unwrap_or(old[1]))])
     }
@@ -105,7 +131,7 @@ impl Sys<'_> {
     }
 
     fn setgroups(&mut self, count: usize, list: Arg) -> Outcome {
-        if self.user() != 0 {
+        if !self.credentials().may_set(GROUP) {
             return errno(libc::EPERM);
         }
         if count > GROUPS_MAX {
@@ -114,22 +140,6 @@ impl Sys<'_> {
         let mut groups = Vec::new();
         list.read_into(count * size_of::<u32>(), &mut groups)?;
         self.process_mut().attributes.groups = groups;
-        Ok(0)
-    }
-
-    /// Root has all capabilities, and other users none.
-    fn capget(&self, header: Arg, data: Arg) -> Outcome {
-        const VERSIONS: [u32; 3] = [0x1998_0330, 0x2007_1026, 0x2008_0522];
-        let Some(version) = VERSIONS.iter().position(|it| header.read::<u32>().ok() == Some(*it))
-        else {
-            header.write(VERSIONS[2])?;
-            return if data == Arg::NULL { Ok(0) } else { errno(libc::EINVAL) };
-        };
-        let sets = if self.user() == 0 { [u32::MAX, u32::MAX, 0, 0x1ff, 0x1ff, 0] } else { [0; 6] };
-        if data != Arg::NULL {
-            let bytes = sets.map(u32::to_ne_bytes);
-            data.write_bytes(bytes[..if version == 0 { 3 } else { 6 }].as_flattened())?;
-        }
         Ok(0)
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! An isolated process has its own table, and gets the lowest free number. All others share one table.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::task::Waker;
 
 use super::guest::Sink;
@@ -31,6 +31,26 @@ pub(super) struct Descriptor {
     /// In the shared table, `None` for one that every process may use, and that stays open when its creator is killed.
     owner: Option<ProcessId>,
     closes_on_exec: bool,
+}
+
+/// Finds the lowest free number of a table without visiting its descriptors again.
+#[derive(Default)]
+pub(super) struct FreeNumbers {
+    /// Each lower number is open, or in `closed`.
+    scanned_to: i32,
+    closed: BTreeSet<i32>,
+}
+
+impl FreeNumbers {
+    fn lowest(&mut self, table: &BTreeMap<i32, Descriptor>) -> i32 {
+        while table.contains_key(&self.scanned_to) {
+            self.scanned_to += 1;
+        }
+        while self.closed.first().is_some_and(|fd| table.contains_key(fd)) {
+            self.closed.pop_first();
+        }
+        self.closed.first().map_or(self.scanned_to, |fd| self.scanned_to.min(*fd))
+    }
 }
 
 /// What one or more descriptors refer to.
@@ -67,6 +87,9 @@ pub(super) enum Kind {
     /// A `signalfd` for this set.
     Signals(u64),
     Pipe(pipe::End),
+    Inotify(Box<fs::Inotify>),
+    /// A pidfd.
+    Process(ProcessId),
     Socket(Box<net::Socket>),
 }
 
@@ -87,7 +110,7 @@ impl Kernel {
 
     pub(super) fn standard_streams(&mut self) -> BTreeMap<i32, Descriptor> {
         BTreeMap::from([(0, INPUT), (1, OUTPUT), (2, OUTPUT)].map(|(fd, object)| {
-            self.objects.entry(object).and_modify(|object| object.references += 1);
+            self.retain(object);
             (fd, Descriptor { object, owner: None, closes_on_exec: false })
         }))
     }
@@ -114,8 +137,25 @@ impl Kernel {
     /// Adds an object that exists without a descriptor, until it is [released](Kernel::release).
     pub(super) fn hold(&mut self, kind: Kind, process: ProcessId, flags: i32) -> ObjectId {
         let id = self.add_object(kind, process, flags);
-        self.objects.entry(id).and_modify(|object| object.references += 1);
+        self.retain(id);
         id
+    }
+
+    /// Keeps an object until it is [released](Kernel::release) once more.
+    pub(super) fn retain(&mut self, id: ObjectId) {
+        self.objects.entry(id).and_modify(|object| object.references += 1);
+    }
+
+    pub(super) fn retain_all(&mut self, ids: &[ObjectId]) {
+        for id in ids {
+            self.retain(*id);
+        }
+    }
+
+    pub(super) fn release_all(&mut self, ids: &[ObjectId]) {
+        for id in ids {
+            self.release(*id);
+        }
     }
 
     /// Makes a held object a standard stream of a new isolated process.
@@ -147,7 +187,8 @@ impl Kernel {
         if object.references > 0 {
             return;
         }
-        let Some(Object { kind, process, watchers, alarm_ns, .. }) = self.objects.remove(&id)
+        let Some(Object { kind, process, watchers, alarm_ns, flags, .. }) =
+            self.objects.remove(&id)
         else {
             return;
         };
@@ -158,16 +199,22 @@ impl Kernel {
             self.unwatch(epoll, (id, fd));
         }
         match kind {
-            Kind::File(file) => self.close_file(process, id, &file),
+            Kind::File(file) => self.close_file(process, id, &file, flags),
             Kind::Socket(socket) => self.close_socket(id, *socket),
-            Kind::Pipe(end) => self.refresh(end.peer),
+            Kind::Pipe(end) => self.close_pipe(process, id, end),
+            Kind::Inotify(_) => self.close_inotify(process, id),
             Kind::Timer(_) => _ = self.timers.remove(&id),
             Kind::Epoll(_) => self
                 .objects
                 .values_mut()
                 .for_each(|it| it.watchers.retain(|(epoll, _)| *epoll != id)),
             Kind::Signals(_) => _ = self.signal_readers.remove(&id),
-            Kind::Output(_) | Kind::Null | Kind::Random | Kind::Counter(_) | Kind::Zero => {}
+            Kind::Output(_)
+            | Kind::Null
+            | Kind::Random
+            | Kind::Counter(_)
+            | Kind::Zero
+            | Kind::Process(_) => {}
         }
     }
 }
@@ -195,7 +242,8 @@ impl Sys<'_> {
         // Libraries keep these in statics: tokio a socket pair for signals, and others the entropy device.
         let is_shared = match &kind {
             Kind::Socket(socket) => socket.is_paired(),
-            other => matches!(other, Kind::Pipe(_) | Kind::Random | Kind::Null | Kind::Zero),
+            Kind::Pipe(end) => self.named_pipe(*end).is_none(),
+            other => matches!(other, Kind::Random | Kind::Null | Kind::Zero),
         };
         let (id, fd) =
             (self.add_object(kind, process, flags & !libc::O_CLOEXEC), self.next_number());
@@ -211,11 +259,18 @@ impl Sys<'_> {
         self.describe(fd, id, Some(process), flags)
     }
 
+    /// Returns a new descriptor for an object that the caller has received.
+    pub(super) fn add_received(&mut self, id: ObjectId, flags: i32) -> Outcome {
+        self.check_descriptor_limit()?;
+        let fd = self.next_number();
+        self.describe(fd, id, Some(self.process_id()), flags)
+    }
+
     /// Returns the table of a new child.
     pub(super) fn copy_descriptors(&mut self) -> BTreeMap<i32, Descriptor> {
         let table = self.table().clone();
         for descriptor in table.values() {
-            self.objects.entry(descriptor.object).and_modify(|object| object.references += 1);
+            self.retain(descriptor.object);
         }
         table
     }
@@ -259,7 +314,7 @@ impl Sys<'_> {
         limits.get(&libc::RLIMIT_NOFILE).map_or(OPEN_MAX, |[soft, _]| *soft as usize)
     }
 
-    pub(super) fn check_descriptor_limit(&self) -> Outcome<()> {
+    pub fn check_descriptor_limit(&self) -> Outcome<()> {
         let process = self.process_id();
         let is_own = |(fd, it): &(&i32, &Descriptor)| {
             **fd < FIRST
@@ -282,8 +337,8 @@ impl Sys<'_> {
     }
 
     fn next_number(&mut self) -> i32 {
-        if self.is_isolated() {
-            return self.free_number(0);
+        if let Some(own) = &mut self.process_mut().isolation {
+            return own.numbers.lowest(&own.descriptors);
         }
         let next = self.last_descriptor + 1;
         let wraps = self.reuses_descriptors && next >= libc::FD_SETSIZE as i32;
@@ -350,6 +405,9 @@ impl Sys<'_> {
         };
         if let Some(fd) = own {
             self.table_mut().remove(&fd);
+            if let Some(own) = &mut self.process_mut().isolation {
+                own.numbers.closed.insert(fd);
+            }
             self.release(object);
         }
         Ok(0)

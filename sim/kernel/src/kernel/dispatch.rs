@@ -31,10 +31,13 @@ impl Sys<'_> {
                 .or_else(|| self.socket_call(call))
                 .or_else(|| self.family_call(call))
                 .or_else(|| self.alarm_call(call))
-                .or_else(|| self.segment_call(call));
-            outcome
+                .or_else(|| self.segment_call(call))
+                .or_else(|| self.semaphore_call(call))
+                .or_else(|| self.pidfd_call(call))
                 .or_else(|| self.legacy(call))
-                .unwrap_or_else(|| unsupported::reject(call.number))
+                .unwrap_or_else(|| unsupported::reject(call.number));
+            self.count_poll(call.number, &outcome);
+            outcome
         };
         if matches!(outcome, Err(Failure::Errno(libc::EPIPE))) && raises_sigpipe(call) {
             self.send_signal(self.process_id(), Some(self.me), libc::SIGPIPE)?;

@@ -2,6 +2,7 @@
 
 use libc::{WCONTINUED, WEXITED, WNOHANG, WNOWAIT, WUNTRACED};
 
+use super::descriptor::{FreeNumbers, ObjectId};
 use super::fs::Executable;
 use super::process::{Isolation, Process, ProcessId, ThreadId};
 use super::scheduler::{Deadline, Wait};
@@ -29,6 +30,8 @@ pub(super) struct Family {
     exit_signal: i32,
     pub(super) orphan_signal: i32,
     has_executed: bool,
+    /// The pidfds that were opened for it.
+    pub(super) pidfds: Vec<ObjectId>,
 }
 
 impl Family {
@@ -42,6 +45,7 @@ impl Family {
             exit_signal: 0,
             orphan_signal: 0,
             has_executed: false,
+            pidfds: Vec::new(),
         }
     }
 }
@@ -87,6 +91,9 @@ impl Kernel {
         };
         let pid = self.processes[id].pid() as i32;
         self.processes[id].family.ending = Some([code, status]);
+        for pidfd in std::mem::take(&mut self.processes[id].family.pidfds) {
+            self.refresh(pidfd);
+        }
         for child in std::mem::take(&mut self.processes[id].family.children) {
             let Process { family, is_running, .. } = &mut self.processes[child];
             family.parent = None;
@@ -115,6 +122,12 @@ impl Kernel {
         all.extend(ended);
         all.retain(|id| selection.covers(&self.processes[*id]));
         all
+    }
+
+    /// Returns whether the first process of its host has started `id`, or has outlived the one that did.
+    pub fn is_beside_leader(&self, id: ProcessId) -> bool {
+        let process = &self.processes[id];
+        process.family.parent.is_none_or(|parent| parent == process.leader)
     }
 
     pub(super) fn parent_pid(&self, id: ProcessId) -> usize {
@@ -150,7 +163,8 @@ impl Sys<'_> {
         (child.leader, child.group, child.space, child.files) = (leader, group, space, files);
         (child.signals, child.attributes) = (own.signals.inherited(), own.attributes.clone());
         (child.regions, child.program) = (own.regions.clone(), own.program.clone());
-        child.isolation = Some(Box::new(Isolation { descriptors, task }));
+        child.isolation =
+            Some(Box::new(Isolation { descriptors, task, numbers: FreeNumbers::default() }));
         child.family = Family {
             parent: Some(parent),
             session_id: own.family.session_id,
@@ -180,7 +194,10 @@ impl Sys<'_> {
     /// Carries out a successful `exec`. The caller becomes the only thread, with the id of the process.
     pub fn replace_program(&mut self, executable: &Executable) {
         let (id, me, main) = (self.process_id(), self.me, self.process().main_thread);
-        let thread = self.threads.remove(&me).expect("a running thread has not ended");
+        self.abandon_mutexes_of(id);
+        let mut thread = self.threads.remove(&me).expect("a running thread has not ended");
+        thread.tid = self.pid();
+        thread.attributes.credentials.follow_exec();
         self.threads.retain(|_, it| it.process != id);
         self.threads.insert(main, thread);
         self.me = main;
@@ -311,6 +328,15 @@ impl Sys<'_> {
             (libc::P_ALL, _) => Selection::All,
             (libc::P_PID, 1..) => Selection::One(id as usize),
             (libc::P_PGID, 0..) => Selection::of(-id, self.process()),
+            (libc::P_PIDFD, 0..) => {
+                let (process, blocks) = self.process_of_pidfd(id)?;
+                let child = &self.processes[process];
+                let is_own = child.family.parent == Some(self.process_id());
+                if !blocks && flags & WNOHANG == 0 && is_own && child.is_running {
+                    return errno(libc::EAGAIN);
+                }
+                Selection::One(child.pid())
+            }
             _ => return errno(libc::EINVAL),
         };
         let ended = self.await_child(selection, flags, usage)?;

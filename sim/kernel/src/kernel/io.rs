@@ -24,6 +24,8 @@ pub(super) struct Buffers {
     parts: Vec<(Arg, usize)>,
     /// Bytes that the kernel itself writes.
     owned: Option<Bytes>,
+    /// The objects that a Unix socket passes with the first byte.
+    pub(super) rights: Vec<ObjectId>,
 }
 
 impl Buffers {
@@ -37,11 +39,15 @@ impl Buffers {
 
     /// Accepts any length, as `recv` does.
     pub(super) fn clamped(address: Arg, len: Arg) -> Buffers {
-        Buffers { parts: vec![(address, len.size().min(TRANSFER_MAX))], owned: None }
+        Buffers {
+            parts: vec![(address, len.size().min(TRANSFER_MAX))],
+            owned: None,
+            rights: Vec::new(),
+        }
     }
 
     pub(super) fn owned(bytes: Bytes) -> Buffers {
-        Buffers { parts: Vec::new(), owned: Some(bytes) }
+        Buffers { parts: Vec::new(), owned: Some(bytes), rights: Vec::new() }
     }
 
     /// Reads an array of `iovec`.
@@ -58,7 +64,7 @@ impl Buffers {
             parts.push((address, len.size().min(room)));
             room = room.saturating_sub(len.size());
         }
-        Ok(Buffers { parts, owned: None })
+        Ok(Buffers { parts, owned: None, rights: Vec::new() })
     }
 
     pub(super) fn len(&self) -> usize {
@@ -141,7 +147,7 @@ impl Sys<'_> {
             (Kind::Zero, _) => buffers.scatter(&vec![0; buffers.len()]),
             (Kind::Random, _) => buffers.scatter(&self.random(buffers.len())),
             (_, Some(_)) => errno(libc::ESPIPE),
-            (Kind::Epoll(_), None) => errno(libc::EINVAL),
+            (Kind::Epoll(_) | Kind::Process(_), None) => errno(libc::EINVAL),
             (Kind::Counter(_), None) => {
                 self.blocking(id, Direction::In, 0, |sys| sys.read_counter(id, buffers))
             }
@@ -150,6 +156,9 @@ impl Sys<'_> {
             }
             (&Kind::Signals(set), None) => {
                 self.blocking(id, Direction::In, 0, |sys| sys.read_signals(id, set, buffers))
+            }
+            (Kind::Inotify(_), None) => {
+                self.blocking(id, Direction::In, 0, |sys| sys.read_inotify(id, buffers))
             }
             _ if buffers.len() == 0 => Ok(0),
             (Kind::Pipe(_), None) => {
@@ -168,7 +177,14 @@ impl Sys<'_> {
             (_, None) if object.flags & libc::O_ACCMODE == libc::O_RDONLY => errno(libc::EBADF),
             (Kind::Null | Kind::Zero | Kind::Random, _) => Ok(buffers.len()),
             (_, Some(_)) => errno(libc::ESPIPE),
-            (Kind::Epoll(_) | Kind::Timer(_) | Kind::Signals(_), None) => errno(libc::EINVAL),
+            (
+                Kind::Epoll(_)
+                | Kind::Timer(_)
+                | Kind::Signals(_)
+                | Kind::Inotify(_)
+                | Kind::Process(_),
+                None,
+            ) => errno(libc::EINVAL),
             (Kind::Counter(_), None) => self
                 .blocking(id, Direction::Out, 0, |sys| sys.write_counter(id, &buffers.gather()?)),
             (Kind::Pipe(_), None) if buffers.len() == 0 => Ok(0),

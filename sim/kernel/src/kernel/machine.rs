@@ -10,8 +10,9 @@ use super::descriptor::ObjectId;
 use super::fs::HostFiles;
 use super::io::Buffers;
 use super::net::UnixName;
-use super::process::{FIRST_ID, ProcessId};
+use super::process::ProcessId;
 use super::segment::Segment;
+use super::semaphore::SemaphoreSet;
 use super::{Kernel, Outcome, Sys, errno};
 use crate::raw::{Call, zeroed};
 
@@ -33,6 +34,7 @@ pub(super) struct Machine {
     pub(super) schedule: Option<TimeKeyedRng>,
     pub(super) files: HostFiles,
     pub(super) segments: BTreeMap<i32, Segment>,
+    pub(super) semaphores: BTreeMap<i32, SemaphoreSet>,
     pub(super) unix_names: BTreeMap<UnixName, ObjectId>,
 }
 
@@ -83,7 +85,7 @@ impl Sys<'_> {
                 Buffers::one(a, b).and_then(|it| it.scatter(&self.random(it.len())))
             }
             libc::SYS_getpid => Ok(self.pid()),
-            libc::SYS_gettid => Ok(FIRST_ID + self.me),
+            libc::SYS_gettid => Ok(self.thread().tid),
             libc::SYS_clock_getres => self.clock_getres(a, b),
             libc::SYS_times => self.times(a),
             libc::SYS_getrusage => self.getrusage(a.int(), b),

@@ -3,12 +3,12 @@
 //! | module | purpose |
 //! |---|---|
 //! | `guest` | what a backend provides |
-//! | `scheduler`, `wakeup` | waits, and the choice of the next thread |
-//! | `process`, `family` | threads and processes, and the parents, children and groups of a host |
-//! | `futex`, `shared_memory`, `segment` | locks, and the memory that processes share |
+//! | `scheduler`, `wakeup`, `empty_polls` | waits, and the choice of the next thread |
+//! | `process`, `family`, `pidfd` | threads and processes, and the parents, children and groups of a host |
+//! | `futex`, `semaphore`, `shared_memory`, `segment` | locks, and the memory that processes share |
 //! | `signal`, `signalfd`, `alarm` | signals, and the descriptors and timers for them |
 //! | `dispatch`, `unsupported` | route each system call, and reject the others |
-//! | `attributes`, `credentials` | limits, names, priorities, affinities and users |
+//! | `attributes`, `credentials`, `capabilities` | limits, names, priorities, affinities and users |
 //! | `machine`, `time` | what a process can learn about its machine: ids, entropy and clocks |
 //! | `descriptor`, `control`, `io`, `poll`, `epoll` | descriptors, the calls that work on all of them, and readiness |
 //! | `predict` | the results of calls that a thread has yet to make |
@@ -18,10 +18,12 @@
 
 mod alarm;
 mod attributes;
+mod capabilities;
 mod control;
 mod credentials;
 pub mod descriptor;
 mod dispatch;
+mod empty_polls;
 mod epoll;
 mod eventfd;
 mod family;
@@ -31,12 +33,14 @@ pub(crate) mod guest;
 mod io;
 mod machine;
 mod net;
+mod pidfd;
 mod pipe;
 mod poll;
 pub(crate) mod predict;
 pub mod process;
 pub mod scheduler;
 mod segment;
+mod semaphore;
 mod shared_memory;
 pub mod signal;
 mod signalfd;
@@ -114,6 +118,8 @@ pub struct Kernel {
     timers: BTreeSet<ObjectId>,
     /// The objects of `signalfd`.
     signal_readers: BTreeSet<ObjectId>,
+    /// The pipes, by the id of their first end.
+    pipes: BTreeMap<ObjectId, pipe::Pipe>,
     ports: net::Ports,
     segmenter: net::Segmenter,
 }
@@ -175,6 +181,7 @@ impl KernelLock {
             alarms: BTreeSet::new(),
             timers: BTreeSet::new(),
             signal_readers: BTreeSet::new(),
+            pipes: BTreeMap::new(),
             ports: net::Ports::default(),
             segmenter: net::Segmenter::new(streams),
             reuses_descriptors: false,

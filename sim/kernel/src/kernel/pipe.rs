@@ -1,12 +1,14 @@
-//! Pipes.
+//! Pipes, with or without a name.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
-use super::descriptor::{CREATION_FLAGS, Kind, Object, ObjectId};
+use super::descriptor::{CREATION_FLAGS, Kind, ObjectId};
+use super::fs::Node;
 use super::guest::Sink;
 use super::io::Buffers;
 use super::poll::{ERROR, HUNG_UP, READABLE, WRITABLE};
 use super::process::ProcessId;
+use super::scheduler::{Deadline, Wait};
 use super::{Kernel, Outcome, Sys, errno, escape};
 use crate::raw::Arg;
 
@@ -14,29 +16,99 @@ use crate::raw::Arg;
 const CAPACITY: usize = 65_536;
 const CAPACITY_MAX: usize = 1 << 20;
 
-pub(super) struct End {
-    pub(super) peer: ObjectId,
-    is_reader: bool,
+/// The open ends on one side of a pipe.
+#[derive(Default)]
+struct Side {
+    ends: BTreeSet<ObjectId>,
+    /// How many it has ever had.
+    opens: u64,
+}
+
+pub(super) struct Pipe {
     capacity: usize,
-    /// Empty at the end that writes.
     unread: VecDeque<u8>,
+    readers: Side,
+    writers: Side,
+    /// The first process of its host and its file, if it has a name.
+    file: Option<(ProcessId, Node)>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct End {
+    pipe: ObjectId,
+    reads: bool,
+    writes: bool,
+    /// The writers that were gone when it was opened. It reports a hang-up only after another has come.
+    past_writers: u64,
 }
 
 impl Kernel {
-    fn pipe_end(&mut self, id: ObjectId) -> Outcome<&mut End> {
-        match &mut self.get(id)?.kind {
-            Kind::Pipe(end) => Ok(end),
-            _ => errno(libc::EBADF),
+    fn pipe_of(&mut self, id: ObjectId) -> Outcome<&mut Pipe> {
+        let Kind::Pipe(End { pipe, .. }) = self.get(id)?.kind else { return errno(libc::EBADF) };
+        Ok(self.pipes.get_mut(&pipe).expect("a pipe lasts as long as its ends"))
+    }
+
+    /// Returns an end of `pipe`, or of a new pipe, that must become the next object.
+    fn next_end(&mut self, pipe: Option<ObjectId>, flags: i32) -> End {
+        let id = self.last_object + 1;
+        let key = pipe.unwrap_or(id);
+        let pipe = self.pipes.entry(key).or_insert_with(|| Pipe {
+            capacity: CAPACITY,
+            unread: VecDeque::new(),
+            readers: Side::default(),
+            writers: Side::default(),
+            file: None,
+        });
+        let reads = flags & libc::O_ACCMODE != libc::O_WRONLY;
+        let writes = flags & libc::O_ACCMODE != libc::O_RDONLY;
+        let past_writers = if pipe.writers.ends.is_empty() { pipe.writers.opens } else { 0 };
+        for (side, is_on_it) in [(&mut pipe.readers, reads), (&mut pipe.writers, writes)] {
+            if is_on_it {
+                side.ends.insert(id);
+                side.opens += 1;
+            }
+        }
+        End { pipe: key, reads, writes, past_writers }
+    }
+
+    fn refresh_ends(&mut self, pipe: ObjectId, edge: u32) {
+        let Some(Pipe { readers, writers, .. }) = self.pipes.get(&pipe) else { return };
+        let ends = readers.ends.iter().map(|id| (*id, edge));
+        for (id, edge) in ends.chain(writers.ends.iter().map(|id| (*id, 0))).collect::<Vec<_>>() {
+            self.refresh_with_edge(id, edge);
+        }
+    }
+
+    fn refresh_pipe_of(&mut self, id: ObjectId, edge: u32) {
+        if let Kind::Pipe(end) = self.objects[&id].kind {
+            self.refresh_ends(end.pipe, edge);
+        }
+    }
+
+    pub(super) fn named_pipe(&self, end: End) -> Option<Node> {
+        Some(self.pipes[&end.pipe].file?.1)
+    }
+
+    pub(super) fn close_pipe(&mut self, process: ProcessId, id: ObjectId, end: End) {
+        let Some(pipe) = self.pipes.get_mut(&end.pipe) else { return };
+        pipe.readers.ends.remove(&id);
+        pipe.writers.ends.remove(&id);
+        let file = pipe.file;
+        if pipe.readers.ends.is_empty() && pipe.writers.ends.is_empty() {
+            self.pipes.remove(&end.pipe);
+        }
+        self.refresh_ends(end.pipe, 0);
+        if let Some((_, node)) = file {
+            self.release_node(process, node);
         }
     }
 
     /// Lets a new isolated process read requests from its standard input, and answer on its standard output.
     pub fn expect_requests(&mut self, process: ProcessId) {
-        let end = |peer, is_reader| {
-            Kind::Pipe(End { peer, is_reader, capacity: CAPACITY, unread: VecDeque::new() })
-        };
-        let writer = self.hold(end(self.last_object + 2, false), process, libc::O_WRONLY);
-        let reader = self.hold(end(writer, true), process, libc::O_RDONLY);
+        let end = self.next_end(None, libc::O_WRONLY);
+        let writer = self.hold(Kind::Pipe(end), process, libc::O_WRONLY);
+        let end = self.next_end(Some(end.pipe), libc::O_RDONLY);
+        let reader = self.hold(Kind::Pipe(end), process, libc::O_RDONLY);
         let answers = self.hold(Kind::Output(Sink::Answers), process, libc::O_WRONLY);
         self.redirect(process, 0, reader);
         self.redirect(process, 1, answers);
@@ -57,25 +129,24 @@ impl Kernel {
     }
 
     pub(super) fn pipe_events(&self, end: &End) -> u32 {
-        match self.objects.get(&end.peer) {
-            peer if end.is_reader => {
-                (READABLE * u32::from(!end.unread.is_empty()))
-                    | (HUNG_UP * u32::from(peer.is_none()))
-            }
-            Some(Object { kind: Kind::Pipe(reader), .. }) => {
-                WRITABLE * u32::from(reader.unread.len() + libc::PIPE_BUF <= end.capacity)
-            }
-            _ => WRITABLE | ERROR,
-        }
+        let Pipe { capacity, unread, readers, writers, .. } = &self.pipes[&end.pipe];
+        let is_hung_up = writers.ends.is_empty() && writers.opens > end.past_writers;
+        let reading =
+            (READABLE * u32::from(!unread.is_empty())) | (HUNG_UP * u32::from(is_hung_up));
+        let writing = if readers.ends.is_empty() {
+            WRITABLE | ERROR
+        } else {
+            WRITABLE * u32::from(unread.len() + libc::PIPE_BUF <= *capacity)
+        };
+        (reading * u32::from(end.reads)) | (writing * u32::from(end.writes))
     }
 
     pub(super) fn pipe_len(&mut self, id: ObjectId) -> Outcome {
-        let ends = [id, self.pipe_end(id)?.peer];
-        Ok(ends.into_iter().map(|id| self.pipe_end(id).map_or(0, |end| end.unread.len())).sum())
+        Ok(self.pipe_of(id)?.unread.len())
     }
 
     pub(super) fn pipe_capacity(&mut self, id: ObjectId) -> Outcome {
-        Ok(self.pipe_end(id)?.capacity)
+        Ok(self.pipe_of(id)?.capacity)
     }
 
     pub(super) fn resize_pipe(&mut self, id: ObjectId, size: u32) -> Outcome {
@@ -86,34 +157,35 @@ impl Kernel {
         if capacity > CAPACITY_MAX {
             return errno(libc::EPERM);
         }
-        for id in [id, self.pipe_end(id)?.peer] {
-            if let Ok(end) = self.pipe_end(id) {
-                end.capacity = capacity;
-                self.refresh(id);
-            }
-        }
+        self.pipe_of(id)?.capacity = capacity;
+        self.refresh_pipe_of(id, 0);
         Ok(capacity)
     }
 
     pub(super) fn read_pipe(&mut self, id: ObjectId, buffers: &Buffers) -> Outcome {
-        let end = self.pipe_end(id)?;
-        let (len, peer) = (buffers.scatter(end.unread.make_contiguous())?, end.peer);
-        end.unread.drain(..len);
-        self.refresh(peer);
-        if len == 0 && self.objects.contains_key(&peer) { errno(libc::EAGAIN) } else { Ok(len) }
+        let pipe = self.pipe_of(id)?;
+        let len = buffers.scatter(pipe.unread.make_contiguous())?;
+        if len == 0 {
+            return if pipe.writers.ends.is_empty() { Ok(0) } else { errno(libc::EAGAIN) };
+        }
+        pipe.unread.drain(..len);
+        self.refresh_pipe_of(id, 0);
+        Ok(len)
     }
 
     pub(super) fn write_pipe(&mut self, id: ObjectId, buffers: &Buffers, start: usize) -> Outcome {
-        let peer = self.pipe_end(id)?.peer;
-        let Ok(reader) = self.pipe_end(peer) else { return errno(libc::EPIPE) };
+        let pipe = self.pipe_of(id)?;
+        if pipe.readers.ends.is_empty() {
+            return errno(libc::EPIPE);
+        }
         let rest = buffers.len() - start;
-        let len = rest.min(reader.capacity - reader.unread.len());
+        let len = rest.min(pipe.capacity - pipe.unread.len());
         // A write of up to PIPE_BUF bytes is atomic.
         if len < rest.min(libc::PIPE_BUF) {
             return errno(libc::EAGAIN);
         }
-        reader.unread.extend(&buffers.gather_range(start..start + len)?[..]);
-        self.refresh_with_edge(peer, READABLE);
+        pipe.unread.extend(&buffers.gather_range(start..start + len)?[..]);
+        self.refresh_pipe_of(id, READABLE);
         Ok(len)
     }
 }
@@ -125,13 +197,46 @@ impl Sys<'_> {
             libc::O_DIRECT => return escape("a pipe of packets is not simulated"),
             _ => return errno(libc::EINVAL),
         }
-        descriptors.write(self.add_two(|sys, peer, is_reader| {
-            let end = End { peer, is_reader, capacity: CAPACITY, unread: VecDeque::new() };
-            sys.add(
-                Kind::Pipe(end),
-                flags | if is_reader { libc::O_RDONLY } else { libc::O_WRONLY },
-            )
+        descriptors.write(self.add_two(|sys, other, is_reader| {
+            let flags = flags | if is_reader { libc::O_RDONLY } else { libc::O_WRONLY };
+            sys.check_descriptor_limit()?;
+            let end = sys.next_end((!is_reader).then_some(other), flags);
+            sys.add(Kind::Pipe(end), flags)
         })?)?;
         Ok(0)
+    }
+
+    /// Opens the pipe that a file names. Unless the flags say otherwise, that waits for the other side.
+    pub(super) fn open_pipe(&mut self, node: Node, flags: i32) -> Outcome {
+        let file = Some((self.process().leader, node));
+        let known = self.pipes.iter().find(|(_, pipe)| pipe.file == file);
+        let blocks = flags & libc::O_NONBLOCK == 0;
+        let has_reader = known.is_some_and(|(_, pipe)| !pipe.readers.ends.is_empty());
+        if flags & libc::O_ACCMODE == libc::O_WRONLY && !blocks && !has_reader {
+            return errno(libc::ENXIO);
+        }
+        let known = known.map(|(key, _)| *key);
+        let end = self.next_end(known, flags);
+        self.pipes.entry(end.pipe).and_modify(|pipe| pipe.file = file);
+        self.hold_node(node);
+        let fd = self.add(Kind::Pipe(end), flags)?;
+        let id = self.last_object;
+        let Pipe { readers, writers, .. } = self.pipe_of(id)?;
+        for other in readers.ends.union(&writers.ends).copied().collect::<Vec<_>>() {
+            self.refresh(other);
+            self.wake_all(Wait::Object(other));
+        }
+        let other_side = |sys: &mut Sys| {
+            let pipe = sys.pipe_of(id)?;
+            let side = if end.reads { &pipe.writers } else { &pipe.readers };
+            Outcome::Ok((side.ends.is_empty(), side.opens))
+        };
+        let before @ (is_alone, _) = other_side(self)?;
+        while blocks && is_alone && other_side(self)? == before {
+            if let Err(error) = self.wait_or_restart(Wait::Object(id), Deadline::Never) {
+                return self.close(fd as i32).and(Err(error));
+            }
+        }
+        Ok(fd)
     }
 }

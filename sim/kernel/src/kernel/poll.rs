@@ -48,6 +48,10 @@ impl Kernel {
             Kind::Epoll(_) => return 0,
             Kind::Counter(counter) => Ok(Readiness::of(counter.events())),
             Kind::Pipe(end) => Ok(Readiness::of(self.pipe_events(end))),
+            Kind::Inotify(inotify) => Ok(Readiness::of(inotify.events())),
+            &Kind::Process(process) => {
+                Ok(Readiness::of(READABLE * u32::from(!self.processes[process].is_running)))
+            }
             Kind::Signals(set) => {
                 Ok(Readiness::of(READABLE * u32::from(self.pending_for(object.process) & set != 0)))
             }
@@ -93,8 +97,11 @@ impl Sys<'_> {
     }
 
     pub(super) fn remaining_ns(&self, deadline: Deadline) -> Option<u64> {
-        let Deadline::Monotonic(ns) = deadline else { return None };
-        Some(ns.saturating_sub(self.clocks.monotonic(self.host())))
+        match deadline {
+            Deadline::Monotonic(ns) => Some(ns.saturating_sub(self.clocks.monotonic(self.host()))),
+            Deadline::Wall(ns) => Some(ns.saturating_sub(self.reading(true))),
+            Deadline::Never | Deadline::At(_) => None,
+        }
     }
 
     fn own_events(&mut self, id: ObjectId) -> u32 {

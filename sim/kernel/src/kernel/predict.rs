@@ -83,7 +83,7 @@ impl Sys<'_> {
         let own = self.threads.iter().filter(|(_, it)| it.process == self.process_id());
         let mut waiters: Vec<_> = own
             .filter_map(|(id, it)| match it.wait {
-                Wait::Futex(address, _) => Some((address as u64, *id)),
+                Wait::Futex(address, 1..) => Some((address as u64, *id)),
                 _ => None,
             })
             .collect();
@@ -102,6 +102,7 @@ impl Sys<'_> {
             Some(Effect::Read(id)) => {
                 self.consume_unread(id, prediction.bytes.len());
                 self.thread().short_sleeps = 0;
+                self.thread().empty_polls = 0;
             }
             Some(Effect::Wake(id)) => {
                 self.threads.entry(id).and_modify(|waiter| waiter.wait = Wait::Nothing);

@@ -9,26 +9,28 @@ use mettle_world::trace::Kind;
 
 use super::attributes::{ProcessAttributes, ThreadAttributes};
 use super::credentials::Credentials;
-use super::descriptor::{Descriptor, ObjectId};
+use super::descriptor::{Descriptor, FreeNumbers, ObjectId};
 use super::family::Family;
 use super::fs::ProcessFiles;
 use super::scheduler::{Deadline, Wait};
 use super::shared_memory::Regions;
-use super::signal::{ProcessSignals, ThreadSignals};
+use super::signal::{MANAGER, ProcessSignals, ThreadSignals};
 use super::wakeup::{IdleTask, Wakeup};
 use super::{Kernel, Sys, now_ns};
+use crate::raw::Arg;
 
 pub type ThreadId = usize;
 pub type ProcessId = usize;
 
 /// Maximum number of threads at a time, over all processes.
 pub(super) const THREADS_MAX: usize = 4096;
-/// The first process id and thread id. Real ones are lower, and glibc passes those to some calls.
+/// The first process id and thread id without isolation. Real ones are lower, and glibc passes those to some calls.
 pub const FIRST_ID: usize = 1 << 22;
 
 /// What a process with its own address space has to itself. The others share statics, and so all of these.
 pub(super) struct Isolation {
     pub(super) descriptors: BTreeMap<i32, Descriptor>,
+    pub(super) numbers: FreeNumbers,
     /// That of all processes on its host.
     pub(super) task: IdleTask,
 }
@@ -86,14 +88,15 @@ pub struct Process {
     pub(super) program: (String, Vec<u8>),
     pub(super) isolation: Option<Box<Isolation>>,
     pub(super) recent: Recent,
-    pub(super) main_thread: ThreadId,
+    pub(crate) main_thread: ThreadId,
+    pid: usize,
     /// Counts those of its children too.
     threads_started: u64,
 }
 
 impl Process {
     pub(super) fn pid(&self) -> usize {
-        FIRST_ID + self.main_thread
+        self.pid
     }
 
     /// Returns the file name of its executable.
@@ -104,6 +107,8 @@ impl Process {
 
 pub struct Thread {
     pub process: ProcessId,
+    /// The id that the program sees. With isolation, ids begin anew at each start of a host, as in a container.
+    pub tid: usize,
     /// That of its process.
     pub(super) group: usize,
     pub wait: Wait,
@@ -112,6 +117,10 @@ pub struct Thread {
     pub(super) due_ns: u64,
     /// Its short sleeps in a row, if its process is isolated. The backend resets it when the thread does other work.
     pub short_sleeps: u32,
+    /// Its calls in a row that found nothing to do, without waiting.
+    pub(super) empty_polls: u32,
+    /// The head of the list of robust mutexes that it holds, or null.
+    pub robust_list: Arg,
     pub(super) entropy: Stream,
     /// The calls that took no time, since its last other system call.
     pub(super) free_calls: u32,
@@ -170,6 +179,7 @@ impl Kernel {
             isolation: None,
             recent: Recent::default(),
             main_thread,
+            pid: FIRST_ID + main_thread,
             threads_started: 0,
         };
         self.processes.push(process);
@@ -191,6 +201,7 @@ impl Kernel {
         self.machine_of(id).isolate(schedule);
         self.processes[id].isolation = Some(Box::new(Isolation {
             descriptors: self.standard_streams(),
+            numbers: FreeNumbers::default(),
             task: IdleTask::default(),
         }));
         self.processes[id].signals.reset(libc::SIGPIPE);
@@ -199,6 +210,7 @@ impl Kernel {
         }
         self.clocks.wake_on_change(host, self.waker(id, Wakeup::ClockChanged));
         let main = self.add_thread(id);
+        self.processes[id].family = Family::first(self.processes[id].pid);
         self.threads.get_mut(&main)?.attributes.credentials = Credentials::of(user);
         Some((id, main))
     }
@@ -210,8 +222,13 @@ impl Kernel {
         let Process { socket_owner, group, threads_started, .. } = &mut self.processes[leader];
         *threads_started += 1;
         let ordinal = socket_owner.incarnation << 32 | *threads_started;
+        let tid =
+            if *group == 0 { FIRST_ID + id } else { MANAGER as usize + *threads_started as usize };
         let thread = Thread {
             process,
+            tid,
+            empty_polls: 0,
+            robust_list: Arg::NULL,
             group: *group,
             wait: Wait::Nothing,
             deadline: Deadline::Never,
@@ -228,7 +245,16 @@ impl Kernel {
             real_id: 0,
         };
         self.threads.insert(id, thread);
+        if self.processes[process].main_thread == id {
+            self.processes[process].pid = tid;
+        }
         id
+    }
+
+    /// Finds a thread of `process` by the id that the program sees.
+    pub(super) fn thread_with_tid(&self, process: ProcessId, tid: i32) -> Option<ThreadId> {
+        let is_it = |thread: &Thread| thread.process == process && thread.tid == tid as usize;
+        self.threads.iter().find(|(_, thread)| is_it(thread)).map(|(id, _)| *id)
     }
 
     /// Returns the first process of `host`, if it runs.
@@ -296,6 +322,7 @@ impl Kernel {
         self.threads.retain(|_, thread| thread.process != process);
         self.close_all(process);
         self.release_files(process);
+        self.undo_semaphores(process);
         let Process { timers, input, regions, .. } = &mut self.processes[process];
         *regions = Regions::default();
         for object in std::mem::take(timers).into_values().chain(input.take()) {

@@ -3,6 +3,7 @@
 //! A thread runs until it waits, or until a coin preempts it after a system call. The seed then draws a runnable one:
 //! among the isolated processes of one host, or among all other processes together.
 
+use mettle_world::host::Host;
 use mettle_world::stream::Stream;
 use mettle_world::trace::{Event, Kind};
 
@@ -39,6 +40,8 @@ pub enum Wait {
     FileLock(ProcessId),
     /// The end or the `exec` of any child of this process.
     Child(ProcessId),
+    /// The completion of its operations on System V semaphores.
+    Semaphores,
 }
 
 /// When a wait times out.
@@ -50,6 +53,8 @@ pub enum Deadline {
     At(u64),
     /// A reading of the monotonic clock of the thread's host (ns).
     Monotonic(u64),
+    /// A reading of its wall clock (ns). The wait follows a step of that clock.
+    Wall(u64),
 }
 
 impl Kernel {
@@ -65,12 +70,30 @@ impl Kernel {
         for timer in self.timers.clone() {
             self.refresh(timer);
         }
-        for thread in self.threads.values_mut() {
-            if let Deadline::Monotonic(ns) = thread.deadline {
-                let host = self.processes[thread.process].socket_owner.host;
-                thread.due_ns = self.clocks.true_time_of(host, ns);
-            }
+        let due =
+            self.threads.values().filter(|thread| !matches!(thread.deadline, Deadline::Never));
+        let hosts = due.map(|thread| (thread, self.processes[thread.process].socket_owner.host));
+        let times: Vec<_> =
+            hosts.map(|(thread, host)| self.due_ns(host, thread.deadline)).collect();
+        let due =
+            self.threads.values_mut().filter(|thread| !matches!(thread.deadline, Deadline::Never));
+        for (thread, due_ns) in due.zip(times) {
+            thread.due_ns = due_ns;
         }
+    }
+
+    /// Converts a deadline on `host` to simulated time (ns).
+    fn due_ns(&self, host: Host, deadline: Deadline) -> u64 {
+        let monotonic_ns = match deadline {
+            Deadline::Never => return u64::MAX,
+            Deadline::At(at_ns) => return at_ns,
+            Deadline::Monotonic(ns) => ns,
+            Deadline::Wall(ns) => {
+                let left_ns = ns.saturating_sub(self.reading_on(host, true));
+                self.clocks.monotonic(host).saturating_add(left_ns)
+            }
+        };
+        self.clocks.true_time_of(host, monotonic_ns)
     }
 
     /// Returns the stream that schedules `process`.
@@ -124,23 +147,27 @@ impl Kernel {
 impl Sys<'_> {
     /// Lets other threads run until `wait` is over. Returns false if the deadline came first.
     pub fn wait(&mut self, wait: Wait, mut deadline: Deadline) -> bool {
-        if let Deadline::Monotonic(ns) = &mut deadline
-            && self.is_isolated()
-        {
-            if *ns <= self.clocks.monotonic(self.host()) {
+        if self.is_isolated() {
+            if self.remaining_ns(deadline) == Some(0) {
                 return false;
             }
-            *ns = ns.saturating_add(SLACK_NS);
+            if let Deadline::Monotonic(ns) | Deadline::Wall(ns) = &mut deadline {
+                *ns = ns.saturating_add(SLACK_NS);
+            }
         }
-        let due_ns = match deadline {
-            Deadline::Never => u64::MAX,
-            Deadline::At(at_ns) => at_ns,
-            Deadline::Monotonic(ns) => self.clocks.true_time_of(self.host(), ns),
-        };
-        let thread = self.thread();
-        (thread.wait, thread.deadline, thread.due_ns) = (wait, deadline, due_ns);
-        let guest = self.guest;
-        guest.suspend(self);
+        self.thread().wait = wait;
+        loop {
+            let due_ns = self.due_ns(self.host(), deadline);
+            let thread = self.thread();
+            (thread.deadline, thread.due_ns) = (deadline, due_ns);
+            let guest = self.guest;
+            guest.suspend(self);
+            // A frozen wall clock has not come any closer.
+            let is_early = matches!(deadline, Deadline::Wall(ns) if self.reading(true) < ns);
+            if !is_early || self.thread().wait == Wait::Nothing {
+                break;
+            }
+        }
         let thread = self.thread();
         thread.deadline = Deadline::Never;
         std::mem::replace(&mut thread.wait, Wait::Nothing) == Wait::Nothing

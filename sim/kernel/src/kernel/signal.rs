@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use mettle_world::trace::Kind;
 
 use super::family::Selection;
-use super::process::{FIRST_ID, ProcessId, ThreadId};
+use super::process::{ProcessId, ThreadId};
 use super::scheduler::{Deadline, Wait};
 use super::{Failure, Kernel, Outcome, Sys, errno, escape, now_ns};
 use crate::raw::{Arg, Call};
@@ -313,13 +313,13 @@ impl Sys<'_> {
     }
 
     fn tkill(&mut self, process: ProcessId, thread: Arg, signal: i32) -> Outcome {
-        let thread = (thread.int() as usize).wrapping_sub(FIRST_ID);
+        let thread = self.thread_with_tid(process, thread.int());
         // Without isolation, glibc cancels a thread by its real id.
         let cancels = signal == REAL_TIME && !self.is_isolated();
-        if !cancels && self.threads.get(&thread).is_none_or(|it| it.process != process) {
+        if thread.is_none() && !cancels {
             return errno(libc::ESRCH);
         }
-        self.send_signal(process, Some(thread), signal)
+        self.send_signal(process, thread, signal)
     }
 
     /// Sends a signal to a process of the caller's host, or to one of its threads.

@@ -2,7 +2,7 @@
 
 use mettle_world::host::Host;
 
-use super::process::{FIRST_ID, ProcessId, ThreadId};
+use super::process::{ProcessId, ThreadId};
 use super::scheduler::{Deadline, Wait};
 use super::{Kernel, Outcome, Sys, errno, escape, now_ns};
 use crate::raw::{Arg, zeroed};
@@ -93,9 +93,13 @@ impl Sys<'_> {
         Deadline::Monotonic(self.clocks.monotonic(self.host()).saturating_add(ns))
     }
 
-    /// Returns the deadline at which a clock reads `ns`. A later step of the wall clock does not move it.
+    /// Returns the deadline at which a clock reads `ns`.
     pub(super) fn when(&self, ns: u64, is_wall: bool) -> Deadline {
-        self.after(ns.saturating_sub(self.reading(is_wall)))
+        if is_wall {
+            Deadline::Wall(ns)
+        } else {
+            self.after(ns.saturating_sub(self.reading(false)))
+        }
     }
 
     pub fn reading(&self, is_wall: bool) -> u64 {
@@ -127,8 +131,8 @@ impl Sys<'_> {
             ..0 if owner == 0 => Ok(Clock::Thread(self.me)),
             ..0 => {
                 let mut own = self.threads.iter().filter(|(_, it)| it.process == self.process_id());
-                let found =
-                    own.find(|(id, it)| [FIRST_ID + **id, it.real_id].contains(&(owner as usize)));
+                let found = own
+                    .find(|(_, thread)| [thread.tid, thread.real_id].contains(&(owner as usize)));
                 found.map_or_else(|| errno(libc::EINVAL), |(id, _)| Ok(Clock::Thread(*id)))
             }
             _ => errno(libc::EINVAL),
@@ -233,11 +237,13 @@ impl Sys<'_> {
         }
         let (ns, begun_ns) = (nanoseconds(time)?, self.reading(false));
         let is_absolute = flags.int() & libc::TIMER_ABSTIME != 0;
-        let deadline = if is_absolute {
+        let deadline = if is_absolute && matches!(clock, Clock::Wall) {
+            Deadline::Wall(ns)
+        } else if is_absolute {
             self.after(ns.saturating_sub(self.read_clock(clock)))
         } else {
             let overrun_ns = self.draw_overrun(ns);
-            self.after(ns + overrun_ns)
+            self.after(ns.saturating_add(overrun_ns))
         };
         loop {
             let waited = self.wait_or_interrupt(Wait::Time, deadline);

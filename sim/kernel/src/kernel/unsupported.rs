@@ -16,12 +16,9 @@ pub fn reject(number: c_long) -> Outcome {
         "io_setup" => "asynchronous I/O would use the real disk",
         "clone" | "fork" | "vfork" => "a child process needs `.isolated()`",
         "execve" | "execveat" => "another program needs `.isolated()`",
-        "mknod" | "mknodat" => "the simulated disk has no named pipes or devices",
         _ if name.ends_with("xattr") => "the simulated disk has no extended attributes",
-        "inotify_init" | "inotify_init1" => "file notifications are not simulated",
-        "signalfd" | "signalfd4" | "alarm" | "setitimer" | "timer_create" | "shmget" => {
-            "it needs `.isolated()`"
-        }
+        "signalfd" | "signalfd4" | "alarm" | "setitimer" | "timer_create" | "shmget" | "semget"
+        | "pidfd_open" => "it needs `.isolated()`",
         _ => return escape(format!("system call {number} is not simulated")),
     };
     escape(format!("{name} is not simulated: {reason}"))
@@ -35,4 +32,27 @@ pub fn with_name(number: c_long, reason: &str) -> String {
         Some((first, rest)) if first.ends_with(':') => format!("{name}: {rest}"),
         _ => format!("{name}: {reason}"),
     }
+}
+
+/// Returns whether a thread may wait for the effect of the call that has this escape. Letting such a call fail can make
+/// a correct program hang.
+pub fn may_be_awaited(reason: &str) -> bool {
+    const PREFIXES: [&str; 15] = [
+        "clone",
+        "fcntl",
+        "futex",
+        "io_",
+        "kill",
+        "mq_",
+        "msg",
+        "recv",
+        "rt_",
+        "sem",
+        "send",
+        "setitimer",
+        "tgkill",
+        "timer",
+        "tkill",
+    ];
+    PREFIXES.iter().any(|prefix| reason.starts_with(prefix))
 }

@@ -43,7 +43,10 @@ fn describe(held: &Held, names: &Names<'_>) -> String {
     let place = match &held.site {
         Site::Call(name) => format!("after `{name}`"),
         Site::Code(frames) => {
-            let frames = frames.iter().map(|(file, offset)| &*names[&(&**file, *offset)]);
+            // A further caller is more likely a stale word of the stack.
+            let in_own_file = frames.iter().take_while(|(file, _)| *file == frames[0].0).count();
+            let frames = frames.iter().take(in_own_file + 1);
+            let frames = frames.map(|(file, offset)| &*names[&(&**file, *offset)]);
             let mut frames: Vec<&str> = frames.collect();
             frames.dedup();
             format!("in {}", frames.join(" < "))

@@ -70,18 +70,25 @@ impl Assertion {
 }
 
 impl Run {
-    pub(super) fn receive_assertion(&self, host: Host, line: &str) {
-        let mut state = self.state();
-        let assertion = match serde_json::from_str(line) {
-            Ok(Line { antithesis_assert: Some(assertion) }) => assertion,
-            Err(error) if !line.trim().is_empty() => {
-                return self.abandon(
-                    &mut state,
-                    format!("{host} wrote a malformed assertion ({error}): {}", quote(line)),
-                );
+    /// Some SDKs write an object and its newline apart, so the objects of two threads may share a line.
+    pub(super) fn receive_assertion(&self, host: Host, text: &str) {
+        for line in serde_json::Deserializer::from_str(text).into_iter() {
+            match line {
+                Ok(Line { antithesis_assert: Some(assertion) }) => {
+                    self.count_assertion(host, &assertion);
+                }
+                Ok(_) => {}
+                Err(error) => {
+                    let reason =
+                        format!("{host} wrote a malformed assertion ({error}): {}", quote(text));
+                    return self.abandon(&mut self.state(), reason);
+                }
             }
-            _ => return,
-        };
+        }
+    }
+
+    fn count_assertion(&self, host: Host, assertion: &Assertion) {
+        let mut state = self.state();
         if let Some(reason) = assertion.violation(host) {
             self.report(&mut state, violation(ALWAYS, self.world.now_ns(), None, reason));
             return;

@@ -105,7 +105,7 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
     state.crashes.wanted = job.exported_crash;
     if !job.delays.is_empty() {
         state.not_checked.insert(
-            "what a thread does while it spins and counts, because it had to sleep instead",
+            "what a thread does in a computation that would not end, because it had to sleep instead",
         );
     }
     let state = Arc::new(Mutex::new(state));
@@ -113,9 +113,11 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
         (Arc::new(Timetable::new(plan.clone())), Arc::new(system.clone()), Arc::clone(&state));
     let budget = FaultBudget::new(plan.members, plan.unrestricted);
     let delays = job.delays.clone();
+    let loops = job.loops.clone();
     let with_holds = job.plan.clone();
     let main = move |world: World| {
         world.delay(delays);
+        world.watch_counting_loops(loops);
         Run { world, plan, system, site, budget, state: shared }.main(with_holds)
     };
     RealTimeLimit {

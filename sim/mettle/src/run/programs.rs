@@ -10,18 +10,21 @@ use mettle_world::host::Host;
 use super::Run;
 use crate::Command;
 use crate::history::quote;
+use crate::job::Stuck;
 use crate::rules::{NO_ESCAPE, NO_PANIC, violation};
 
 /// Maximum number of different escapes that a run names.
 const ESCAPES_MAX: usize = 20;
+/// Maximum number of failed background processes that it names.
+const SIDECARS_MAX: usize = 20;
 /// For how long a run goes on after its first escape, to name further ones (ns).
 const ESCAPES_NS: u64 = SECOND;
 
 /// It is a static, because a run that gets stuck leaves no state.
-static STUCK: OnceLock<[u64; 2]> = OnceLock::new();
+static STUCK: OnceLock<Stuck> = OnceLock::new();
 
 /// Returns the computation at which this process's run got stuck, if it did.
-pub(crate) fn stuck() -> Option<[u64; 2]> {
+pub(crate) fn stuck() -> Option<Stuck> {
     STUCK.get().copied()
 }
 
@@ -72,7 +75,14 @@ impl Run {
                     self.state().node(member).process.has_failed_open = true;
                 }
             }
-            Notice::Stuck(place) => _ = STUCK.set(place),
+            Notice::Stuck(place) => _ = STUCK.set(Stuck::Computing(place)),
+            Notice::CountingLoop(site) => _ = STUCK.set(Stuck::Counting(site)),
+            Notice::SidecarFailed(name) if host.member().is_some() => {
+                let failed = &mut self.state().failed_sidecars;
+                if failed.len() < SIDECARS_MAX {
+                    failed.insert(quote(name));
+                }
+            }
             _ => {}
         }
     }

@@ -61,6 +61,8 @@ pub(crate) struct State {
     pub(crate) assertions: BTreeMap<String, u64>,
     /// Why each call of a program is not simulated, with the first host that has made it.
     pub(crate) escapes: Vec<(Host, String)>,
+    /// The names of the nodes' background processes that have exited with an error.
+    pub(crate) failed_sidecars: BTreeSet<String>,
     /// The hosts that run a script or a readiness test, each with how that has ended.
     pub(super) helpers: BTreeMap<Host, Option<String>>,
     pub(super) mailboxes: BTreeMap<Host, Mailbox>,

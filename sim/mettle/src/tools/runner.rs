@@ -12,7 +12,7 @@ use mettle_sweep::child::{self, Cost, Forward};
 
 use super::arguments::Arguments;
 use super::{Problem, Test, say};
-use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER};
+use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER, Stuck};
 use crate::scenario::Source;
 use crate::{fault_list, holds, known, saved, scenario, system_file};
 
@@ -21,6 +21,8 @@ const STDERR_CHARS: usize = 4000;
 
 /// How often a run is tried again after a thread got stuck. Each attempt costs ten CPU-seconds.
 const DELAYS_MAX: usize = 3;
+/// How often it is tried again for a new loop that counts its turns.
+const LOOPS_MAX: usize = 16;
 
 const TUNABLES: &str = "GLIBC_TUNABLES";
 /// Makes `malloc` fill each block, so that a system that writes uninitialized bytes always writes the same ones.
@@ -142,6 +144,7 @@ impl Runner {
             fork: None,
             keeps_all_events: false,
             delays: Vec::new(),
+            loops: Vec::new(),
             exported_crash: None,
             output: job::Output::default(),
         }
@@ -188,7 +191,15 @@ impl Runner {
         };
         match serde_json::from_str(result).map_err(|error| failed(error.to_string()))? {
             Ok(judged) => Ok(judged),
-            Err(Aborted { stuck: Some(place), .. }) if job.delays.len() < DELAYS_MAX => {
+            Err(Aborted { stuck: Some(Stuck::Counting(site)), .. })
+                if job.loops.len() < LOOPS_MAX && !job.loops.contains(&site) =>
+            {
+                let loops = [&job.loops[..], &[site]].concat();
+                self.run_and_add(&Job { loops, ..job.clone() }, total)
+            }
+            Err(Aborted { stuck: Some(Stuck::Computing(place)), .. })
+                if job.delays.len() < DELAYS_MAX =>
+            {
                 let delays = [&job.delays[..], &[place]].concat();
                 self.run_and_add(&Job { delays, ..job.clone() }, total)
             }

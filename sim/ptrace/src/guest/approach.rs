@@ -45,7 +45,7 @@ fn is_atomic(code: &[u8]) -> bool {
 }
 
 /// The CPU decides how many bytes one step of such an instruction moves.
-fn is_repeated(code: &[u8]) -> bool {
+pub(super) fn is_repeated(code: &[u8]) -> bool {
     matches!(
         code,
         [0xf2 | 0xf3, 0xa4..=0xaf, ..] | [0xf2 | 0xf3, 0x66 | 0x40..=0x4f, 0xa4..=0xaf, ..]
@@ -81,7 +81,7 @@ impl Guest {
         }
     }
 
-    fn code_at(&self, address: u64) -> Code {
+    pub(super) fn code_at(&self, address: u64) -> Code {
         let mut code = [INT3; 15];
         self.tracee.read_prefix(address, &mut code);
         code

@@ -58,6 +58,10 @@ impl Cpu {
         Cpu { steps: ChaCha8Rng::seed_from_u64(self.steps.next_u64()), counter: self.counter }
     }
 
+    pub(super) fn random(&mut self) -> u64 {
+        self.steps.next_u64()
+    }
+
     /// Returns false, and changes nothing, if the instruction needs a clock read and none is left.
     pub(super) fn execute(
         &mut self,

@@ -25,6 +25,8 @@ impl Guest {
             loaded: None,
             atomics: self.atomics.clone(),
             file_code: None,
+            loops: self.loops.clone(),
+            entropy: self.entropy.clone(),
             initial_vectors: self.initial_vectors.clone(),
             ..*self
         };

@@ -2,7 +2,9 @@
 
 mod approach;
 mod breakpoint;
+mod counting;
 mod cpu;
+mod entropy;
 mod fork;
 mod location;
 mod memory;
@@ -117,6 +119,8 @@ pub struct Guest {
     effort: u64,
     /// The mappings of code from files, in order. `None` if they may have changed.
     file_code: Option<Vec<Mapping>>,
+    loops: counting::CountingLoops,
+    entropy: entropy::Replaced,
 }
 
 impl Guest {
@@ -140,6 +144,7 @@ impl Guest {
             self.page.begin_switch(registers, vectors);
         }
         self.page.set_clock(*clock);
+        self.loops.turns = 0;
         let stop = match goal {
             Some(goal) => self.approach(thread, goal),
             None => self.run(thread),
@@ -152,16 +157,25 @@ impl Guest {
     }
 
     fn run(&mut self, thread: ThreadId) -> Result<Stop> {
-        let registers = &mut self.threads.get(thread).registers;
         let mut ticks = 0_u32;
         loop {
+            let registers = &mut self.threads.get(thread).registers;
             let Some(event) = self.breakpoints.run(&mut self.tracee, registers)? else {
-                return Ok(Stop::Breakpoint(registers.rip));
+                if !self.loops.known.contains(&registers.rip) {
+                    return Ok(Stop::Breakpoint(registers.rip));
+                }
+                self.loops.turns += 1;
+                if self.loops.turns < counting::TURNS {
+                    continue;
+                }
+                return Ok(Stop::Spin);
             };
             match event {
                 Event::Call => return decode_call(registers),
                 // The buffer for an answer is invalid, so the call is made after all.
                 Event::Fault { .. } if registers.rip == vdso::COPY => registers.rip = vdso::MISS,
+                Event::Fault { signal: libc::SIGILL, .. }
+                    if self.entropy.execute(&self.tracee, &mut self.cpu, registers) => {}
                 Event::Fault { signal, code, address } => {
                     let info = SignalInfo::new(signal, code, address);
                     let Some(instruction) = Instruction::trapped(&self.tracee, registers, info)
@@ -192,6 +206,9 @@ impl Guest {
                             address: registers.rip,
                             limit: self.compute_limit,
                         });
+                    }
+                    if self.loops.are_wanted && ticks >= counting::FIRST_TICK {
+                        self.reject_counting_loop(thread)?;
                     }
                 }
             }

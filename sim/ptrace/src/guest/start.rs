@@ -8,7 +8,9 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 use super::breakpoint::Breakpoints;
+use super::counting::CountingLoops;
 use super::cpu::{BASE_FEATURES, Cpu};
+use super::entropy::Replaced;
 use super::signal::ThreadSignals;
 use super::{ADDRESS_END, Guest, TICK, Thread, ThreadId, Threads};
 use crate::error::{Error, Result};
@@ -24,7 +26,7 @@ pub(super) const STACK: Range<u64> = ADDRESS_END - STACK_LEN..ADDRESS_END;
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Support {
-    /// Whether `cpuid` can be trapped. If not, guests see the real CPU, and those that use RDRAND do not repeat.
+    /// Whether `cpuid` can be trapped. If not, guests see the real CPU.
     pub fixes_cpu: bool,
 }
 
@@ -50,12 +52,12 @@ impl Guest {
             return Err(program.error("it has no code at its entry point"));
         }
         replace_vdso(&mut tracee, registers.rip & !7)?;
-        let support = configure(&mut tracee)?;
+        let support = configure(&mut tracee, program)?;
         let mut random = ChaCha8Rng::seed_from_u64(program.seed);
         let entry = rewrite_auxiliary_vector(&tracee, registers.rsp, program.user, &mut random)?;
         let main =
             Thread { registers, vectors: vectors.clone(), signals: ThreadSignals::default() };
-        Ok(Guest {
+        let mut guest = Guest {
             tracee,
             page,
             cpu: Cpu::new(random),
@@ -72,7 +74,17 @@ impl Guest {
             effort: 0,
             file_code: None,
             sites: [].into(),
-        })
+            loops: CountingLoops::default(),
+            entropy: Replaced::default(),
+        };
+        if !support.fixes_cpu {
+            for mapping in guest.tracee.mappings()? {
+                if mapping.is_private_code && mapping.name.starts_with('/') {
+                    guest.trap_entropy(mapping.range)?;
+                }
+            }
+        }
+        Ok(guest)
     }
 }
 
@@ -101,7 +113,7 @@ fn replace_vdso(tracee: &mut Tracee, code: u64) -> Result<()> {
     Ok(())
 }
 
-fn configure(tracee: &mut Tracee) -> Result<Support> {
+fn configure(tracee: &mut Tracee, program: &Program) -> Result<Support> {
     tracee.require(
         "use close_range, from Linux 5.9",
         libc::SYS_close_range,
@@ -123,7 +135,10 @@ fn configure(tracee: &mut Tracee) -> Result<Support> {
         libc::SYS_prctl,
         &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64],
     )?;
-    Ok(Support { fixes_cpu: tracee.call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, 0])? == 0 })
+    Ok(Support {
+        fixes_cpu: program.hides_cpu
+            && tracee.call(libc::SYS_arch_prctl, &[ARCH_SET_CPUID, 0])? == 0,
+    })
 }
 
 /// With the timer in the guest, the supervisor needs no thread, signal or clock to interrupt it.

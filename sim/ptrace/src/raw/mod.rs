@@ -3,6 +3,7 @@
 
 pub(crate) mod traps;
 pub(crate) mod vdso;
+pub mod voidstar;
 
 use std::io;
 use std::os::unix::process::CommandExt;

@@ -25,6 +25,12 @@ impl Name {
         }
         Name { directory, text }
     }
+
+    /// Returns what [`Name::new`] was given.
+    #[doc(hidden)]
+    pub fn parts(&self) -> (FileId, Vec<u8>) {
+        (self.directory, decode(&self.text))
+    }
 }
 
 /// Returns the original bytes of a name or a path.

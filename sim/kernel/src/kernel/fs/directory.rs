@@ -1,9 +1,9 @@
 //! Creates, lists, renames and removes directory entries.
 
 use libc::{RENAME_EXCHANGE, RENAME_NOREPLACE};
-use mettle_world::disk::{Caller, Completion, Listed, Name, NewFile, Volume};
+use mettle_world::disk::{Completion, FileId, Listed, Name, NewFile};
 
-use super::metadata::{identity, inode_number, with_sockets};
+use super::metadata::{identity, inode_number, with_special_kind};
 use super::mount::Node;
 use super::path::{At, Place, Resolved};
 use crate::kernel::descriptor::ObjectId;
@@ -23,13 +23,23 @@ struct Entry {
 }
 
 impl Sys<'_> {
-    fn change_name<T>(
+    fn await_name<T>(&mut self, mount: usize, changed: Completion<T>) -> Outcome {
+        self.complete(mount, Some(Event::NameChanged), changed).and(Ok(0))
+    }
+
+    pub(super) fn create_entry(
         &mut self,
         mount: usize,
-        change: impl FnOnce(&mut Volume, Caller) -> Completion<T>,
-    ) -> Outcome {
-        let changed = self.issue(mount, change);
-        self.complete(mount, Some(Event::NameChanged), changed).and(Ok(0))
+        name: Name,
+        new: NewFile<'_>,
+        mode: u32,
+    ) -> Completion<FileId> {
+        let created =
+            self.issue(mount, |volume, caller| volume.create_at(caller, name.clone(), new, mode));
+        if let (&Ok(file), false) = (&created.result, matches!(new, NewFile::Unnamed { .. })) {
+            self.announce_entry(Node { mount, file }, &name, libc::IN_CREATE, 0);
+        }
+        created
     }
 
     /// Resolves a path whose entry is to be replaced or removed.
@@ -70,8 +80,7 @@ impl Sys<'_> {
         }
         let ((mount, name), mode) =
             (self.vacancy(resolved, false)?, libc::S_IFSOCK | self.masked(0o777));
-        let created = self
-            .issue(mount, |volume, caller| volume.create_at(caller, name, NewFile::Regular, mode));
+        let created = self.create_entry(mount, name, NewFile::Regular, mode);
         Ok(Node { mount, file: self.complete(mount, Some(Event::NameChanged), created)? })
     }
 
@@ -82,16 +91,27 @@ impl Sys<'_> {
 
     pub(super) fn mkdir(&mut self, at: At, mode: Arg) -> Outcome {
         let ((mount, name), mode) = (self.new_name(at, true)?, self.masked(mode.int()) & 0o1777);
-        self.change_name(mount, |volume, caller| {
-            volume.create_at(caller, name, NewFile::Directory, mode)
-        })
+        let created = self.create_entry(mount, name, NewFile::Directory, mode);
+        self.await_name(mount, created)
+    }
+
+    pub(super) fn mknod(&mut self, at: At, mode: i32) -> Outcome {
+        let kind = match mode as u32 & libc::S_IFMT {
+            0 | libc::S_IFREG => 0,
+            kind @ (libc::S_IFIFO | libc::S_IFSOCK) => kind,
+            libc::S_IFCHR | libc::S_IFBLK => return escape("the simulated disk has no devices"),
+            libc::S_IFDIR => return errno(libc::EPERM),
+            _ => return errno(libc::EINVAL),
+        };
+        let (mount, name) = self.new_name(at, false)?;
+        let created = self.create_entry(mount, name, NewFile::Regular, kind | self.masked(mode));
+        self.await_name(mount, created)
     }
 
     pub(super) fn symlink(&mut self, target: Arg, at: At) -> Outcome {
         let (target, (mount, name)) = (self.path_argument(target)?, self.new_name(at, false)?);
-        self.change_name(mount, |volume, caller| {
-            volume.create_at(caller, name, NewFile::Symlink(&target), 0o777)
-        })
+        let created = self.create_entry(mount, name, NewFile::Symlink(&target), 0o777);
+        self.await_name(mount, created)
     }
 
     pub(super) fn link(&mut self, from: At, to: At, flags: i32) -> Outcome {
@@ -105,7 +125,12 @@ impl Sys<'_> {
         let Some(node) = source.node().filter(|node| node.mount == mount) else {
             return errno(libc::EXDEV);
         };
-        self.change_name(mount, |volume, caller| volume.link_at(caller, node.file, name))
+        let linked =
+            self.issue(mount, |volume, caller| volume.link_at(caller, node.file, name.clone()));
+        if linked.result.is_ok() {
+            self.announce_link(node, &name);
+        }
+        self.await_name(mount, linked)
     }
 
     pub(super) fn unlink(&mut self, at: At, flags: i32) -> Outcome {
@@ -119,8 +144,15 @@ impl Sys<'_> {
             (None, b"..") => errno(libc::ENOTEMPTY),
             (None, _) => errno(libc::EBUSY),
             _ if resolved.has_slash && resolved.is_file() => errno(libc::ENOTDIR),
-            (Some((mount, name)), _) => self
-                .change_name(mount, |volume, caller| volume.remove_at(caller, name, is_directory)),
+            (Some((mount, name)), _) => {
+                let removed = self.issue(mount, |volume, caller| {
+                    volume.remove_at(caller, name.clone(), is_directory)
+                });
+                if let (Ok(()), Some(Place::Inside(node))) = (&removed.result, resolved.found) {
+                    self.announce_removal(node, &name);
+                }
+                self.await_name(mount, removed)
+            }
         }
     }
 
@@ -152,7 +184,19 @@ impl Sys<'_> {
         {
             return errno(libc::ENOTDIR);
         }
-        self.change_name(mount, |volume, caller| volume.rename_at(caller, old, new, exchanges))
+        let renamed = self.issue(mount, |volume, caller| {
+            volume.rename_at(caller, old.clone(), new.clone(), exchanges)
+        });
+        let [moved, replaced] = [from, to].map(|resolved| resolved.found?.node());
+        if let Some(moved) = moved.filter(|_| renamed.result.is_ok() && moved != replaced) {
+            self.announce_rename(moved, [&old, &new]);
+            match replaced {
+                Some(other) if exchanges => self.announce_rename(other, [&new, &old]),
+                Some(other) => self.announce_lost_name(other),
+                None => {}
+            }
+        }
+        self.await_name(mount, renamed)
     }
 
     pub(super) fn getdents(&mut self, fd: i32, buffer: Arg, capacity: usize) -> Outcome {
@@ -181,7 +225,8 @@ impl Sys<'_> {
             let entries =
                 listed.result.iter().flatten().map(|Listed { position, name, file, .. }| {
                     let kind =
-                        volume.metadata(*file).map_or(0, |it| with_sockets(it).kind >> 12) as u8;
+                        volume.metadata(*file).map_or(0, |it| with_special_kind(it).kind >> 12)
+                            as u8;
                     Entry {
                         inode: inode_number(*file),
                         position: *position,

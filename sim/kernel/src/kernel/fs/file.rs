@@ -91,7 +91,12 @@ impl Sys<'_> {
             self.file(opened.id)?.offset = at + bytes.len() as u64;
         }
         match opened.place {
-            Place::Inside(node) => self.complete(node.mount, None, read),
+            Place::Inside(node) => {
+                if read.result.as_ref().is_ok_and(|bytes| !bytes.is_empty()) {
+                    self.announce(node, libc::IN_ACCESS);
+                }
+                self.complete(node.mount, None, read)
+            }
             _ => Ok(read.result?),
         }
     }
@@ -144,6 +149,7 @@ impl Sys<'_> {
                 self.file(opened.id)?.offset = end;
             }
             self.mirror(node, at..end)?;
+            self.announce(node, libc::IN_MODIFY);
         }
         self.complete(mount, Some(Event::FileWritten), written)?;
         if opened.has(libc::O_DSYNC)

@@ -4,12 +4,15 @@ use std::fmt::Write as _;
 
 use rand_chacha::rand_core::RngCore as _;
 
+use super::inotify::WATCHES_MAX;
 use super::mount::within;
 use super::outside::{DIRECTORY, Outside};
+use super::path::Place;
 use crate::kernel::Sys;
+use crate::kernel::capabilities::LAST_CAPABILITY;
 use crate::kernel::guest::Provided;
 use crate::kernel::machine::{CPUS, MEMORY_BYTES, RELEASE};
-use crate::kernel::process::{FIRST_ID, ProcessId};
+use crate::kernel::process::ProcessId;
 use crate::kernel::time::{SECOND, TICK_NS};
 
 const LINKS: [(&str, &str); 5] = [
@@ -23,15 +26,25 @@ const LINKS: [(&str, &str); 5] = [
 /// Returns the text of a file, without its last newline.
 type Text = fn(&mut Sys) -> String;
 
-const FILES: [(&str, Text); 21] = [
+const FILES: [(&str, Text); 31] = [
     ("/proc/cpuinfo", |_| (0..CPUS).map(cpu).collect::<Vec<_>>().join("\n")),
     ("/proc/loadavg", |sys| format!("0.00 0.00 0.00 1/1 {}", sys.pid())),
     ("/proc/meminfo", |_| memory()),
     ("/proc/mounts", mounts),
+    ("/proc/net/dev", |sys| sys.device_table()),
+    ("/proc/net/route", |sys| sys.route_table()),
+    ("/proc/net/tcp", |sys| sys.socket_table(libc::AF_INET, libc::SOCK_STREAM)),
+    ("/proc/net/tcp6", |sys| sys.socket_table(libc::AF_INET6, libc::SOCK_STREAM)),
+    ("/proc/net/udp", |sys| sys.socket_table(libc::AF_INET, libc::SOCK_DGRAM)),
+    ("/proc/net/udp6", |sys| sys.socket_table(libc::AF_INET6, libc::SOCK_DGRAM)),
+    ("/proc/net/unix", |sys| sys.unix_table()),
     ("/proc/stat", statistics),
     ("/proc/uptime", |sys| format!("{0}.00 {0}.00", sys.uptime_seconds())),
     ("/proc/version", |_| format!("Linux version {RELEASE}")),
     ("/proc/sys/fs/file-max", |_| i64::MAX.to_string()),
+    ("/proc/sys/fs/inotify/max_user_watches", |_| WATCHES_MAX.to_string()),
+    ("/proc/sys/kernel/cap_last_cap", |_| LAST_CAPABILITY.to_string()),
+    ("/proc/sys/kernel/pid_max", |_| (1 << 22).to_string()),
     ("/proc/sys/kernel/hostname", |sys| sys.host().to_string()),
     ("/proc/sys/kernel/osrelease", |_| RELEASE.to_owned()),
     ("/proc/sys/kernel/random/boot_id", boot_id),
@@ -183,9 +196,15 @@ impl Sys<'_> {
         self.processes[id].is_running.then_some((id, name))
     }
 
+    /// Returns the process whose directory in `/proc` a descriptor refers to.
+    pub(in crate::kernel) fn process_of_directory(&mut self, fd: i32) -> Option<ProcessId> {
+        let Place::Outside(path) = self.place_of(fd).ok()? else { return None };
+        self.process_at(&path).filter(|(_, name)| name.is_empty()).map(|(id, _)| id)
+    }
+
     fn tasks(&self, id: ProcessId) -> Vec<String> {
         let own = self.threads.iter().filter(|(_, it)| it.process == id);
-        own.map(|(thread, _)| (FIRST_ID + thread).to_string()).collect()
+        own.map(|(_, thread)| thread.tid.to_string()).collect()
     }
 
     fn stat_line(&self, id: ProcessId) -> String {
@@ -208,14 +227,16 @@ impl Sys<'_> {
     fn status(&self, id: ProcessId) -> String {
         let (process, [size, resident]) = (&self.processes[id], PAGES.map(|it| it * 4));
         let thread = self.threads.values().find(|it| it.process == id);
-        let [user, group] = thread.map_or([0; 2], |it| it.attributes.credentials.effective());
+        let credentials = thread.map(|thread| thread.attributes.credentials).unwrap_or_default();
+        let [user, group] = credentials.effective();
         format!(
             "Name:\t{}\nState:\tS (sleeping)\nTgid:\t{pid}\nPid:\t{pid}\nPPid:\t{}\nTracerPid:\t0\n\
              Uid:\t{user}\t{user}\t{user}\t{user}\nGid:\t{group}\t{group}\t{group}\t{group}\n\
-             VmSize:\t{size} kB\nVmRSS:\t{resident} kB\nThreads:\t{}",
+             VmSize:\t{size} kB\nVmRSS:\t{resident} kB\nThreads:\t{}\n{}",
             process.name(),
             self.parent_pid(id),
             self.tasks(id).len(),
+            credentials.capabilities.status(),
             pid = process.pid()
         )
     }

@@ -14,6 +14,8 @@ use crate::raw::Arg;
 const END: u64 = 1 << 63;
 /// Maximum number of locks on a host.
 const LOCKS_MAX: usize = 65_536;
+/// The longest chain of waiting processes in which a deadlock is detected.
+const CHAIN_MAX: usize = 12;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Owner {
@@ -61,7 +63,9 @@ impl Kernel {
     }
 
     pub(super) fn release_record_locks(&mut self, process: ProcessId) {
-        self.take_locks(process, |lock| lock.owner == Owner::Process(process));
+        let owner = Owner::Process(process);
+        self.machine_of(process).files.awaited_locks.retain(|_, lock| lock.owner != owner);
+        self.take_locks(process, |lock| lock.owner == owner);
     }
 
     fn take_locks(&mut self, process: ProcessId, ends: impl FnMut(&mut Lock) -> bool) -> Vec<Lock> {
@@ -116,6 +120,25 @@ impl Sys<'_> {
         blocking.min_by_key(|held| held.range.start).cloned()
     }
 
+    /// Returns whether the holder of a lock waits for the caller, through a short chain. As on Linux, only the locks of
+    /// processes count.
+    fn would_deadlock(&mut self, wanted: &Lock) -> bool {
+        let mut awaited = wanted.clone();
+        for _ in 0..CHAIN_MAX {
+            let Some(Lock { owner: holder @ Owner::Process(_), .. }) = self.conflict(&awaited)
+            else {
+                return false;
+            };
+            if holder == wanted.owner {
+                return true;
+            }
+            let mut waits = self.machine().files.awaited_locks.values();
+            let Some(next) = waits.find(|lock| lock.owner == holder) else { return false };
+            awaited = next.clone();
+        }
+        false
+    }
+
     fn acquire(&mut self, id: ObjectId, wanted: Lock, waits: bool) -> Outcome {
         if let Place::Anonymous(_) = wanted.place {
             return escape("locks are simulated only on files and directories");
@@ -124,7 +147,15 @@ impl Sys<'_> {
             if !waits {
                 return errno(libc::EAGAIN);
             }
-            self.wait_or_restart(Wait::FileLock(self.process().leader), Deadline::Never)?;
+            if self.would_deadlock(&wanted) {
+                return errno(libc::EDEADLK);
+            }
+            let me = self.me;
+            self.machine().files.awaited_locks.insert(me, wanted.clone());
+            let waited =
+                self.wait_or_restart(Wait::FileLock(self.process().leader), Deadline::Never);
+            self.machine().files.awaited_locks.remove(&me);
+            waited?;
             // Another thread may have closed the file, and nothing would then end the lock.
             self.get(id)?;
         }

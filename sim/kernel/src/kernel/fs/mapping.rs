@@ -204,13 +204,18 @@ impl Sys<'_> {
         self.guest.forward(call)?;
         if flags.int() & libc::MS_SYNC != 0 {
             self.drop_unused_mirrors();
-            let range = address.size()..address.size().saturating_add(len.size());
-            let regions = self.process().regions.overlapping(range).filter(|it| it.is_synced);
-            let synced: Vec<u64> = regions.map(|it| it.memory).collect();
-            let mapped =
-                self.machine().files.mirrors.iter().filter(|(_, it)| synced.contains(&it.memory));
-            for node in mapped.map(|(node, _)| *node).collect::<Vec<_>>() {
-                self.sync_node(node, None, None)?;
+            let range = pages(address.size(), len.size());
+            let regions = self.process().regions.overlapping(range.clone());
+            for region in regions.filter(|region| region.is_synced).cloned().collect::<Vec<_>>() {
+                let offset_of = |address: usize| {
+                    region.offset
+                        + (address.clamp(region.range.start, region.range.end) - region.range.start)
+                            as u64
+                };
+                let mut mirrors = self.machine().files.mirrors.iter();
+                if let Some((&node, _)) = mirrors.find(|(_, file)| file.memory == region.memory) {
+                    self.sync_node(node, Some(offset_of(range.start)..offset_of(range.end)), None)?;
+                }
             }
         }
         Ok(0)

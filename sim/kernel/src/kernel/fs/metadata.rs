@@ -28,10 +28,10 @@ pub(super) fn identity(place: &Place) -> (u32, u64) {
     }
 }
 
-/// The disk stores the name of a socket as a file whose mode has that type.
-pub(super) fn with_sockets(mut metadata: Metadata) -> Metadata {
-    if metadata.access.mode & libc::S_IFMT == libc::S_IFSOCK {
-        metadata.kind = libc::S_IFSOCK;
+/// The disk stores the name of a socket or a pipe as a file whose mode has that type.
+pub(super) fn with_special_kind(mut metadata: Metadata) -> Metadata {
+    if let kind @ (libc::S_IFSOCK | libc::S_IFIFO) = metadata.access.mode & libc::S_IFMT {
+        metadata.kind = kind;
     }
     metadata
 }
@@ -45,7 +45,7 @@ impl Sys<'_> {
         let mut metadata = Metadata::default();
         (metadata.kind, metadata.access.mode, metadata.len) = match place {
             Place::Inside(node) => {
-                return Ok(with_sockets(
+                return Ok(with_special_kind(
                     self.volume(node.mount, |volume, _| volume.metadata(node.file))?,
                 ));
             }
@@ -171,8 +171,15 @@ impl Sys<'_> {
     }
 
     fn set_access(&mut self, place: &Place, access: Access) -> Outcome {
-        let Node { mount, file } = self.changeable(place)?;
+        // No mode or owner restricts an object without a path.
+        if let Place::Anonymous(_) = place {
+            return Ok(0);
+        }
+        let node @ Node { mount, file } = self.changeable(place)?;
         let changed = self.issue(mount, |volume, caller| volume.set_access(caller, file, access));
+        if changed.result.is_ok() {
+            self.announce(node, libc::IN_ATTRIB);
+        }
         self.complete(mount, None, changed).and(Ok(0))
     }
 
@@ -220,6 +227,7 @@ impl Sys<'_> {
         let (Node { mount, file }, accessed, modified) =
             (self.changeable(&place)?, accessed?, modified?);
         self.issue(mount, |volume, _| volume.set_times(file, accessed, modified));
+        self.announce(Node { mount, file }, libc::IN_ATTRIB);
         Ok(0)
     }
 }

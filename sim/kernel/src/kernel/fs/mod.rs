@@ -9,7 +9,7 @@
 //! | `initial`, `executable` | the first files of a disk, and the programs that `exec` finds |
 //! | `open`, `directory`, `metadata` | open files, names, and `stat` |
 //! | `file`, `resize`, `copy`, `mapping`, `mirror` | the contents of files |
-//! | `sync`, `lock` | durability and advisory locks |
+//! | `sync`, `lock`, `inotify` | durability, advisory locks, and notices of changes |
 #![allow(
     clippy::many_single_char_names,
     reason = "the six arguments mean something else in each call"
@@ -21,6 +21,7 @@ mod executable;
 mod file;
 mod generated;
 mod initial;
+mod inotify;
 mod lock;
 mod mapping;
 mod metadata;
@@ -32,12 +33,15 @@ mod path;
 mod resize;
 mod sync;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::descriptor::ObjectId;
+use super::process::ThreadId;
 use super::{Outcome, Sys};
 use crate::raw::Call;
 pub use executable::Executable;
 pub use initial::InitialFile;
+pub(super) use inotify::Inotify;
 pub(super) use mapping::real;
 pub use mount::{DATA_DIR, ETC_DIR};
 pub(super) use mount::{Mounts, Node};
@@ -64,6 +68,11 @@ impl ProcessFiles {
 #[derive(Default)]
 pub(super) struct HostFiles {
     locks: Vec<lock::Lock>,
+    /// The record lock that each thread waits for.
+    awaited_locks: BTreeMap<ThreadId, lock::Lock>,
+    inotifies: BTreeSet<ObjectId>,
+    /// The number of renames, which pairs the two events of each.
+    renames: u32,
     mirrors: BTreeMap<Node, mapping::MappedFile>,
 }
 
@@ -113,6 +122,10 @@ impl Sys<'_> {
             libc::SYS_mmap => self.mmap(call),
             libc::SYS_msync => self.msync(call),
             libc::SYS_mkdirat => self.mkdir(at, c),
+            libc::SYS_mknodat => self.mknod(at, c.int()),
+            libc::SYS_inotify_init1 => self.inotify_init(a.int()),
+            libc::SYS_inotify_add_watch => self.add_watch(fd, b, c.int() as u32),
+            libc::SYS_inotify_rm_watch => self.remove_watch(fd, b.int()),
             libc::SYS_symlinkat => self.symlink(a, (b.int(), c)),
             libc::SYS_linkat => self.link(at, (c.int(), d), e.int()),
             libc::SYS_unlinkat => self.unlink(at, c.int()),
@@ -153,6 +166,8 @@ impl Sys<'_> {
             }
             libc::SYS_readlink => self.readlink(first, b, c.int()),
             libc::SYS_mkdir => self.mkdir(first, b),
+            libc::SYS_mknod => self.mknod(first, b.int()),
+            libc::SYS_inotify_init => self.inotify_init(0),
             libc::SYS_symlink => self.symlink(a, second),
             libc::SYS_link => self.link(first, second, 0),
             libc::SYS_rmdir => self.unlink(first, libc::AT_REMOVEDIR),

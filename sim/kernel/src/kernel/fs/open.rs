@@ -19,6 +19,9 @@ use crate::raw::Arg;
 /// The kernel's value, which `F_GETFL` reports. glibc defines it as 0.
 const O_LARGEFILE: i32 = if cfg!(target_arch = "x86_64") { 0o100_000 } else { 0o400_000 };
 
+/// The flags that an open file does not keep.
+const AT_OPEN_ONLY: i32 = O_CREAT | O_EXCL | O_TRUNC | libc::O_NOCTTY;
+
 /// An open file or directory.
 pub(in crate::kernel) struct File {
     pub(super) place: Place,
@@ -55,11 +58,28 @@ impl Opened {
 }
 
 impl Kernel {
-    pub(in crate::kernel) fn close_file(&mut self, process: ProcessId, id: ObjectId, file: &File) {
+    pub(in crate::kernel) fn close_file(
+        &mut self,
+        process: ProcessId,
+        id: ObjectId,
+        file: &File,
+        flags: i32,
+    ) {
         self.release_file_locks(process, id);
-        if let Place::Inside(Node { mount, file }) = file.place {
-            self.volume_of(process, mount, |volume, caller| volume.release(caller, file));
+        if let Place::Inside(node) = file.place {
+            let event = match flags & (O_ACCMODE | O_PATH) {
+                O_RDONLY => libc::IN_CLOSE_NOWRITE,
+                O_PATH => 0,
+                _ => libc::IN_CLOSE_WRITE,
+            };
+            self.announce_on(process, node, event);
+            self.release_node(process, node);
         }
+    }
+
+    pub(in crate::kernel) fn release_node(&mut self, process: ProcessId, node: Node) {
+        self.volume_of(process, node.mount, |volume, caller| volume.release(caller, node.file));
+        self.end_watches_if_gone(process, node);
     }
 
     pub(super) fn file(&mut self, id: ObjectId) -> Outcome<&mut File> {
@@ -80,6 +100,10 @@ impl Sys<'_> {
             _ if flags & O_PATH != 0 => errno(libc::EBADF),
             &Kind::File(File { ref place, kind, offset, .. }) => {
                 Ok(Opened { id, place: place.clone(), kind, flags, offset })
+            }
+            Kind::Pipe(_) => {
+                let kind = libc::S_IFIFO;
+                Ok(Opened { id, place: Place::Anonymous(kind), kind, flags, offset: 0 })
             }
             _ => {
                 let place = self.place_of(fd)?;
@@ -140,10 +164,11 @@ impl Sys<'_> {
             }
             libc::S_IFDIR if writes => errno(libc::EISDIR),
             libc::S_IFDIR if has(libc::O_DIRECT) => errno(libc::EINVAL),
-            libc::S_IFREG | libc::S_IFLNK | libc::S_IFSOCK if has(O_DIRECTORY) => {
+            libc::S_IFREG | libc::S_IFLNK | libc::S_IFSOCK | libc::S_IFIFO if has(O_DIRECTORY) => {
                 errno(libc::ENOTDIR)
             }
             libc::S_IFSOCK if !has(O_PATH) => errno(libc::ENXIO),
+            libc::S_IFIFO if !has(O_PATH) => self.open_pipe(node, flags & !AT_OPEN_ONLY),
             libc::S_IFLNK if !has(O_PATH) => errno(libc::ELOOP),
             libc::S_IFREG if !has(O_PATH) => {
                 let loaded = self.volume(mount, |volume, caller| volume.load(caller, file));
@@ -211,7 +236,7 @@ impl Sys<'_> {
         mode: Arg,
     ) -> Outcome {
         let mode = self.masked(mode.int());
-        let created = self.issue(mount, |volume, caller| volume.create_at(caller, name, new, mode));
+        let created = self.create_entry(mount, name, new, mode);
         self.finish_open(
             mount,
             (new == NewFile::Regular).then_some(Event::NameChanged),
@@ -239,11 +264,19 @@ impl Sys<'_> {
         self.complete(mount, event, Completion { result, due_ns: done.due_ns })?
     }
 
+    /// Keeps a file until it is [released](Kernel::release_node), even if it loses its names.
+    pub(in crate::kernel) fn hold_node(&mut self, node: Node) {
+        self.volume(node.mount, |volume, _| volume.hold(node.file));
+    }
+
     fn add_file(&mut self, place: Place, kind: u32, copy: Contents, flags: i32) -> Outcome {
-        if let Place::Inside(Node { mount, file }) = place {
-            self.volume(mount, |volume, _| volume.hold(file));
+        if let Place::Inside(node) = place {
+            self.hold_node(node);
+            if flags & O_PATH == 0 {
+                self.announce(node, libc::IN_OPEN);
+            }
         }
         let file = File { place, kind, copy, offset: 0, sync_error: None };
-        self.add(Kind::File(file), flags & !(O_CREAT | O_EXCL | O_TRUNC | libc::O_NOCTTY))
+        self.add(Kind::File(file), flags & !AT_OPEN_ONLY)
     }
 }

@@ -91,14 +91,19 @@ impl Sys<'_> {
     pub(super) fn place_of(&mut self, fd: i32) -> Outcome<Place> {
         Ok(match self.kind(fd)? {
             Kind::File(file) => file.place.clone(),
-            Kind::Pipe(_) => Place::Anonymous(libc::S_IFIFO),
+            &mut Kind::Pipe(end) => {
+                self.named_pipe(end).map_or(Place::Anonymous(libc::S_IFIFO), Place::Inside)
+            }
             Kind::Socket(_) => Place::Anonymous(libc::S_IFSOCK),
             Kind::Output(_) | Kind::Null | Kind::Zero | Kind::Random => {
                 Place::Anonymous(libc::S_IFCHR)
             }
-            Kind::Epoll(_) | Kind::Counter(_) | Kind::Timer(_) | Kind::Signals(_) => {
-                Place::Anonymous(0)
-            }
+            Kind::Epoll(_)
+            | Kind::Counter(_)
+            | Kind::Timer(_)
+            | Kind::Signals(_)
+            | Kind::Inotify(_)
+            | Kind::Process(_) => Place::Anonymous(0),
         })
     }
 

@@ -22,6 +22,9 @@ impl Sys<'_> {
         let resized =
             self.issue(node.mount, |volume, caller| volume.set_len(caller, node.file, len));
         self.mirror(node, 0..0)?;
+        if resized.result.is_ok() {
+            self.announce(node, libc::IN_MODIFY);
+        }
         self.complete(node.mount, Some(Event::FileResized), resized).and(Ok(0))
     }
 
@@ -81,6 +84,9 @@ impl Sys<'_> {
             volume.fallocate(caller, node.file, mode, start..end)
         });
         self.mirror(node, changed)?;
+        if done.result.is_ok() {
+            self.announce(node, libc::IN_MODIFY);
+        }
         let event =
             if self.len(&opened)? == old_len { Event::FileWritten } else { Event::FileResized };
         self.complete(node.mount, Some(event), done).and(Ok(0))

@@ -6,6 +6,7 @@ use bytes::{Buf, Bytes};
 
 use super::address::Route;
 use crate::kernel::Outcome;
+use crate::kernel::descriptor::ObjectId;
 use crate::kernel::io::Buffers;
 
 /// Linux's default size of a socket's buffer, in bytes.
@@ -18,6 +19,10 @@ pub(super) struct Inbox {
     /// Only a UDP datagram has a route.
     packets: VecDeque<(Bytes, Option<Route>)>,
     len: usize,
+    /// The number of packets that have left it.
+    removed: usize,
+    /// The objects that packets of a Unix socket pass, each after the number of earlier packets.
+    rights: VecDeque<(usize, Vec<ObjectId>)>,
 }
 
 impl Inbox {
@@ -38,6 +43,34 @@ impl Inbox {
         self.packets.push_back((bytes, route));
     }
 
+    /// Lets the latest packet pass these objects.
+    pub(super) fn attach(&mut self, objects: Vec<ObjectId>) {
+        self.rights.push_back((self.removed + self.packets.len() - 1, objects));
+    }
+
+    /// Returns the position of the first packet that passes objects.
+    fn first_with_rights(&self) -> Option<usize> {
+        Some(self.rights.front()?.0 - self.removed)
+    }
+
+    /// Returns the objects that come with the first packet, or with the first `len` bytes of a stream.
+    pub(super) fn rights_within(&mut self, len: Option<usize>, peeks: bool) -> Vec<ObjectId> {
+        let is_reached = self.first_with_rights().is_some_and(|position| {
+            let before = self.packets.iter().take(position).map(|(bytes, _)| bytes.len());
+            len.map_or(position == 0, |len| before.sum::<usize>() < len)
+        });
+        let rights = match (is_reached, peeks) {
+            (false, _) => None,
+            (true, true) => self.rights.front().cloned(),
+            (true, false) => self.rights.pop_front(),
+        };
+        rights.map(|(_, objects)| objects).unwrap_or_default()
+    }
+
+    pub(super) fn into_rights(self) -> impl Iterator<Item = ObjectId> {
+        self.rights.into_iter().flat_map(|(_, objects)| objects)
+    }
+
     pub(super) fn append(&mut self, later: Inbox) {
         self.len += later.len;
         self.packets.extend(later.packets);
@@ -56,13 +89,16 @@ impl Inbox {
     }
 
     pub(super) fn pop(&mut self) {
+        self.removed += 1;
         self.len -= self.packets.pop_front().map_or(0, |(bytes, _)| bytes.len());
     }
 
-    /// Copies a stream's bytes into `buffers` from `start` on, and returns their number.
+    /// Copies a stream's bytes into `buffers` from `start` on, and returns their number. As on Linux, it stops after a
+    /// packet that passes objects.
     pub(super) fn copy(&self, buffers: &Buffers, start: usize) -> Outcome {
         let mut copied = 0;
-        for (bytes, _) in &self.packets {
+        let count = self.first_with_rights().map_or(usize::MAX, |position| position + 1);
+        for (bytes, _) in self.packets.iter().take(count) {
             let len = buffers.scatter_at(start + copied, bytes)?;
             copied += len;
             if len < bytes.len() {
@@ -80,6 +116,7 @@ impl Inbox {
             }
             len -= bytes.len();
             self.packets.pop_front();
+            self.removed += 1;
         }
     }
 }

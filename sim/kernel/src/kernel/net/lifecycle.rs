@@ -40,6 +40,7 @@ impl Kernel {
             State::Connected(connection) => self.close_connection(&socket, connection.end),
             state => self.reset_handshakes(state),
         }
+        socket.inbox.into_rights().for_each(|object| self.release(object));
     }
 }
 

@@ -16,6 +16,7 @@ mod pair;
 mod ports;
 mod segments;
 mod socket;
+mod tables;
 mod tcp;
 mod transfer;
 mod udp;

@@ -1,6 +1,5 @@
 //! Unix sockets that are connected, for streams or for messages.
 
-use super::inbox::Inbox;
 use super::socket::{Socket, State};
 use crate::kernel::descriptor::{CREATION_FLAGS, ObjectId};
 use crate::kernel::io::Buffers;
@@ -36,13 +35,11 @@ impl Kernel {
         let peer = self.pair_peer(id).filter(|peer| self.objects.contains_key(peer));
         let socket = self.socket(id)?;
         let Some(peer) = peer else {
-            socket.inbox = Inbox::default();
+            let error =
+                if socket.peer.take().is_some() { libc::ECONNREFUSED } else { libc::ENOTCONN };
             socket.unix.senders.clear();
-            return errno(if socket.peer.take().is_some() {
-                libc::ECONNREFUSED
-            } else {
-                libc::ENOTCONN
-            });
+            std::mem::take(&mut socket.inbox).into_rights().for_each(|object| self.release(object));
+            return errno(error);
         };
         self.write_to(id, peer, buffers, start)
     }
@@ -72,6 +69,10 @@ impl Kernel {
         };
         peer.inbox.push(buffers.gather_range(start..start + len)?, None);
         peer.unix.senders.extend(sender);
+        if start == 0 && !buffers.rights.is_empty() {
+            peer.inbox.attach(buffers.rights.clone());
+            self.retain_all(&buffers.rights);
+        }
         self.refresh_with_edge(peer_id, READABLE);
         Ok(len)
     }

@@ -7,6 +7,7 @@ use super::address::{Route, read_address, write_address};
 use super::socket::{Socket, State};
 use super::unix::write_name;
 use crate::contacts;
+use crate::kernel::descriptor::ObjectId;
 use crate::kernel::io::{Buffers, Direction, partial};
 use crate::kernel::{Outcome, Sys, errno, escape, now_ns};
 use crate::outcome::Event;
@@ -19,6 +20,8 @@ pub(super) struct Received {
     pub(super) route: Option<Route>,
     /// The name of the Unix socket that has sent it.
     sender: Option<Vec<u8>>,
+    /// The objects that it passes. The receiver must release each.
+    pub(super) rights: Vec<ObjectId>,
 }
 
 fn check_flags(flags: i32, known: i32) -> Outcome<()> {
@@ -31,7 +34,13 @@ fn check_flags(flags: i32, known: i32) -> Outcome<()> {
 
 impl Socket {
     /// Adds to the `done` bytes in `buffers`. Fails with EAGAIN while the call wants more.
-    fn read_stream(&mut self, buffers: &Buffers, flags: i32, done: &mut usize) -> Outcome {
+    fn read_stream(
+        &mut self,
+        buffers: &Buffers,
+        flags: i32,
+        done: &mut usize,
+        rights: &mut Vec<ObjectId>,
+    ) -> Outcome {
         let start = if flags & MSG_PEEK == 0 { *done } else { 0 };
         let discards = flags & MSG_TRUNC != 0 && self.is_tcp();
         let len = if discards {
@@ -39,6 +48,7 @@ impl Socket {
         } else {
             self.inbox.copy(buffers, start)?
         };
+        *rights = self.inbox.rights_within(Some(len), flags & MSG_PEEK != 0);
         if flags & MSG_PEEK == 0 {
             self.inbox.consume(len);
         }
@@ -46,6 +56,7 @@ impl Socket {
         // TCP keeps an error for the next call, but a Unix socket drops it after a partial transfer.
         let has_enough = flags & MSG_WAITALL == 0
             || *done == buffers.len()
+            || !rights.is_empty()
             || self.is_read_shut && self.is_tcp();
         if has_enough && (*done > 0 || !self.inbox.is_empty()) || self.has_fin {
             return Ok(*done);
@@ -68,7 +79,9 @@ impl Socket {
         let copied = buffers.scatter(bytes)?;
         let len = if flags & MSG_TRUNC == 0 { copied } else { bytes.len() };
         let sender = self.unix.senders.front().filter(|name| !name.is_empty()).cloned();
-        let received = Received { len, is_truncated: copied < bytes.len(), route: *route, sender };
+        let (is_truncated, route) = (copied < bytes.len(), *route);
+        let rights = self.inbox.rights_within(None, flags & MSG_PEEK != 0);
+        let received = Received { len, is_truncated, route, sender, rights };
         if flags & MSG_PEEK == 0 {
             self.unix.senders.pop_front();
             self.inbox.pop();
@@ -133,7 +146,9 @@ impl Sys<'_> {
         flags: i32,
         from: [Arg; 2],
     ) -> Outcome {
-        Ok(self.receive_from(fd, buffers, flags, from)?.len)
+        let received = self.receive_from(fd, buffers, flags, from)?;
+        self.release_all(&received.rights);
+        Ok(received.len)
     }
 
     pub(super) fn receive_from(
@@ -153,7 +168,7 @@ impl Sys<'_> {
         let (mut received, mut done) = (Received::default(), 0);
         let outcome = self.blocking(id, Direction::In, flags, |sys| {
             let outcome = if kind == libc::SOCK_STREAM {
-                sys.socket(id)?.read_stream(buffers, flags, &mut done)
+                sys.socket(id)?.read_stream(buffers, flags, &mut done, &mut received.rights)
             } else {
                 let blocks = sys.get(id)?.blocks() && flags & MSG_DONTWAIT == 0;
                 received = sys.socket(id)?.read_packet(buffers, flags, blocks)?;
@@ -168,6 +183,9 @@ impl Sys<'_> {
             outcome
         });
         received.len = partial(outcome, done)?;
+        if flags & MSG_PEEK != 0 {
+            self.retain_all(&received.rights);
+        }
         match &received.sender {
             Some(name) => write_name(name, from)?,
             // The kernel has the port 0.

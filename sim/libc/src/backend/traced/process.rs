@@ -16,7 +16,7 @@ use mettle_world::host::Host;
 
 use super::agenda::{self, Due};
 use super::messages::Inbox;
-use crate::backend::{DELAYS, READABLE, busy, inspect, lock, locked, output, threads};
+use crate::backend::{DELAYS, LOOPS, READABLE, busy, inspect, lock, locked, output, threads};
 use crate::command::{Command, Server};
 use crate::outcome::{Escape, Exit};
 use crate::raw::{self, message};
@@ -89,6 +89,9 @@ fn with_notices(
     }
     if given.reads_requests {
         command = command.reads_requests();
+    }
+    if let Some(loops) = locked(&LOOPS).clone() {
+        command = command.counting_loops(loops);
     }
     command.survives_escapes().delays(locked(&DELAYS).clone()).on_notice(move |notice| {
         if let Some(listener) = &mut *locked(&output::LISTENER) {
