@@ -1,6 +1,6 @@
 //! Maintenance actions in a swarm: the initial cluster size, and the steps that typically follow each action.
 
-use mettle_kinds::released::{RAFT_CORE, RECOVERY_DRILL, shapes_the_end};
+use mettle_kinds::released::{HOLD_THREADS, RAFT_CORE, RECOVERY_DRILL, shapes_the_end};
 
 use super::fault_rules::rule;
 use super::{Feature, Swarm, draw};
@@ -52,7 +52,7 @@ impl Swarm {
         let kinds = || {
             fault::all().map(|(_, kind)| kind).filter(|it| {
                 Maintenance::has_word(it.word)
-                    && ![FOUND, DRILL, RAFT_CORE.name].contains(&it.word)
+                    && ![FOUND, DRILL, RAFT_CORE.name, HOLD_THREADS.name].contains(&it.word)
                     && !shapes_the_end(it.word)
                     && allows(it.word)
             })

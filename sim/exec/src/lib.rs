@@ -29,6 +29,7 @@ pub use command::Command;
 pub use files::RealFile;
 pub use freeze::ThreadFreeze;
 pub use machines::{Machines, check_support};
+pub use mettle_kernel::holds::Names;
 pub use mettle_kernel::{Event, ExitStatus, Notice, Totals};
 pub use mettle_ptrace::Support;
 pub use process::{Escape, Process};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::{fmt, io};
 
+use mettle_kernel::holds::Holds;
 use mettle_kernel::{KernelLock, Sys, Totals};
 use mettle_ptrace::{Support, Tuning};
 use mettle_world::clock::Clocks;
@@ -47,6 +48,12 @@ impl Machines {
     /// Shares the kernel of another backend.
     pub fn on(kernel: Arc<KernelLock>) -> Machines {
         Machines { kernel, used: UsedFiles::default() }
+    }
+
+    /// Gives access to the holds of threads.
+    #[doc(hidden)]
+    pub fn holds<T>(&self, access: impl FnOnce(&mut Holds) -> T) -> T {
+        access(&mut self.kernel.lock().holds)
     }
 
     /// Starts a process on a host that the caller has just booted, on the network and on its disk.

@@ -25,6 +25,24 @@ pub static FREEZE_THREAD: Declaration = Declaration {
     ..Declaration::DEFAULTS
 };
 
+/// `hold_threads`.
+#[doc(hidden)]
+pub static HOLD_THREADS: Declaration = Declaration {
+    name: "hold_threads",
+    family: Family::Maintenance,
+    about: "With `--server`: now and then holds one thread for up to 50 ms while the others run, at a call, an \
+            instruction or a lock that the seed draws. `--no-holds` turns it off.",
+    effect: "a thread was held",
+    default_target: Group::All,
+    duration_ns: Some(SECOND..=10 * SECOND),
+    targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
+    // Any scheduler may do this, so the cluster must keep serving.
+    impact: FaultImpact::Nothing,
+    requires: Requirement::Executable,
+    only_simulated: ONLY_EXECUTABLES,
+    ..Declaration::DEFAULTS
+};
+
 /// `suspend_unevenly`.
 pub static SUSPEND_UNEVENLY: Declaration = Declaration {
     name: "suspend_unevenly",
@@ -229,8 +247,9 @@ const BESIDE_NEIGHBOUR: Declaration = Declaration {
 /// The fault id of the epilogue's tests and of the faults that they inject, whether or not the plan has an [`EPILOGUE`].
 pub const EPILOGUE_ID: u32 = u32::MAX - 2;
 
-pub(crate) static ALL: [&Declaration; 14] = [
+pub(crate) static ALL: [&Declaration; 15] = [
     &FREEZE_THREAD,
+    &HOLD_THREADS,
     &SUSPEND_UNEVENLY,
     &WRITE_BURST,
     &ROLLING_RESTART,

@@ -6,6 +6,7 @@ use std::path::Path;
 use object::{Object, ObjectSegment, ObjectSymbol, ReadCache, SymbolKind};
 
 use super::elf::Elf;
+use super::go;
 
 /// Returns the function at each offset in an ELF file, if the file can be read and has a symbol for it.
 pub fn functions_at(path: &Path, offsets: &[u64]) -> Vec<Option<String>> {
@@ -17,6 +18,7 @@ pub fn functions_at(path: &Path, offsets: &[u64]) -> Vec<Option<String>> {
     let mut functions: Vec<_> =
         symbols.filter(|symbol| symbol.kind() == SymbolKind::Text && symbol.size() > 0).collect();
     functions.sort_by_key(ObjectSymbol::address);
+    let name_in_go = go::namer(&elf);
     let name_at = |offset: &u64| {
         let address = elf.segments().find_map(|segment| {
             let (start, size) = segment.file_range();
@@ -25,6 +27,9 @@ pub fn functions_at(path: &Path, offsets: &[u64]) -> Vec<Option<String>> {
                 .filter(|within| *within < size)?
                 .checked_add(segment.address())
         })?;
+        if let Some(name) = name_in_go.as_ref().and_then(|name_at| name_at(address)) {
+            return Some(name);
+        }
         let before = &functions[..functions.partition_point(|symbol| symbol.address() <= address)];
         let start =
             before.last().filter(|symbol| address - symbol.address() < symbol.size())?.address();

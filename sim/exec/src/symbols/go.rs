@@ -31,37 +31,87 @@ fn locate(elf: &Elf) -> Option<u64> {
     merged.address().checked_add(8 * merged.data().ok()?.chunks(8).position(is_header)? as u64)
 }
 
+/// The parts of a table.
+struct Table<'a> {
+    address: u64,
+    is_wide: bool,
+    count: u64,
+    strings: &'a [u8],
+    /// Pairs of an entry and an offset come first, and then the records at those offsets.
+    functions: &'a [u8],
+    /// The offsets of those, and of the values that vary within a function.
+    start: u64,
+    values: u64,
+}
+
+impl<'a> Table<'a> {
+    fn read(elf: &Elf<'a>, address: u64) -> Option<Table<'a>> {
+        let part = |offset: u64, len| read(elf, address.checked_add(offset)?, len);
+        let header = part(0, 72).filter(|it| is_header(it))?;
+        let word = |index: u64| u32_at(header, 8 * index).map(u64::from);
+        let is_wide = header[0] == WIDE;
+        let (width, first) = if is_wide { (8, 3) } else { (4, 4) };
+        let (count, values, start) = (word(1)?, word(first + 3)?, word(first + 4)?);
+        let strings = part(word(first)?, word(first + 1)?.checked_sub(word(first)?)?)?;
+        let last = u32_at(part(start + (2 * count).checked_sub(1)? * width, 4)?, 0)?;
+        let functions = part(start, u64::from(last) + width + 16)?;
+        Some(Table { address, is_wide, count, strings, functions, start, values })
+    }
+
+    fn width(&self) -> u64 {
+        if self.is_wide { 8 } else { 4 }
+    }
+
+    /// Returns the offset of the fields in a function's record.
+    fn fields(&self, index: u64) -> Option<u64> {
+        Some(u64::from(u32_at(self.functions, (2 * index + 1) * self.width())?) + self.width())
+    }
+
+    fn name(&self, index: u64) -> Option<&'a [u8]> {
+        string_at(self.strings, u32_at(self.functions, self.fields(index)?)?)
+    }
+
+    /// The entry after the last function's is the end of the code.
+    fn entry(&self, elf: &Elf, index: u64) -> Option<u64> {
+        let pair = 2 * self.width() * index;
+        if self.is_wide {
+            return pointer(elf, self.address.checked_add(self.start + pair)?);
+        }
+        text_start(elf, self.address)?.checked_add(u32_at(self.functions, pair)?.into())
+    }
+}
+
 /// Returns the name, the entry and the prologue of each match, or `None` if the table cannot be read.
 pub(super) fn find<'a>(elf: &Elf, names: &[&'a str]) -> Option<Vec<(&'a str, u64, Prologue)>> {
-    let Some(table) = locate(elf) else { return Some(Vec::new()) };
-    let part = |offset: u64, len| read(elf, table.checked_add(offset)?, len);
-    let header = part(0, 72).filter(|it| is_header(it))?;
-    let word = |index: u64| u32_at(header, 8 * index).map(u64::from);
-    let (width, first) = if header[0] == WIDE { (8, 3) } else { (4, 4) };
-    let (count, values, start) = (word(1)?, word(first + 3)?, word(first + 4)?);
-    let strings = part(word(first)?, word(first + 1)?.checked_sub(word(first)?)?)?;
-    // Pairs of an entry and an offset come first, and then the records at those offsets.
-    let last = u32_at(part(start + (2 * count).checked_sub(1)? * width, 4)?, 0)?;
-    let functions = part(start, u64::from(last) + width + 16)?;
+    let Some(address) = locate(elf) else { return Some(Vec::new()) };
+    let table = Table::read(elf, address)?;
     let mut found = Vec::new();
-    for pair in (0..count).map(|index| 2 * width * index) {
-        let fields = u64::from(u32_at(functions, pair + width)?) + width;
-        let symbol = string_at(strings, u32_at(functions, fields)?)?;
+    for index in 0..table.count {
+        let symbol = table.name(index)?;
         for name in names.iter().filter(|name| matches(symbol, name)) {
-            let entry = match header[0] {
-                WIDE => pointer(elf, table.checked_add(start + pair)?)?,
-                _ => text_start(elf, table)?.checked_add(u32_at(functions, pair)?.into())?,
-            };
-            let frame_sizes = part(values + u64::from(u32_at(functions, fields + 12)?), 6)?;
+            let sizes_at =
+                table.values + u64::from(u32_at(table.functions, table.fields(index)? + 12)?);
+            let frame_sizes = read(elf, address.checked_add(sizes_at)?, 6)?;
             let (code_bytes, stack_bytes) = first_frame(frame_sizes).unwrap_or_default();
-            found.push((
-                *name,
-                entry,
-                Prologue { code_bytes, stack_bytes, has_register: header[0] != WIDE },
-            ));
+            let prologue = Prologue { code_bytes, stack_bytes, has_register: !table.is_wide };
+            found.push((*name, table.entry(elf, index)?, prologue));
         }
     }
     Some(found)
+}
+
+/// Returns a function that names the Go function at an address, if the file has a table.
+pub(super) fn namer<'e>(elf: &'e Elf) -> Option<impl Fn(u64) -> Option<String> + 'e> {
+    let table = Table::read(elf, locate(elf)?)?;
+    let indexes: Vec<u64> = (0..=table.count).collect();
+    Some(move |address| {
+        let next = indexes.partition_point(|index| {
+            table.entry(elf, *index).is_some_and(|entry| entry <= address)
+        });
+        let name =
+            table.name((next as u64).checked_sub(1).filter(|index| *index < table.count)?)?;
+        Some(String::from_utf8_lossy(name).into_owned())
+    })
 }
 
 fn text_start(elf: &Elf, table: u64) -> Option<u64> {

@@ -1,6 +1,6 @@
 //! Takes a thread to the point of a [hold](mettle_kernel::holds), and holds it there.
 
-use mettle_kernel::holds::{Attempt, Hold, Point, Site};
+use mettle_kernel::holds::{Attempt, Hold, Place, Point, Site};
 use mettle_ptrace::{Clock, Goal, Stop};
 
 use super::{End, Thread};
@@ -21,7 +21,8 @@ impl Thread<'_> {
         }
         let registers = *self.guest().registers(self.caller.registers);
         let place = mix(mix(registers.rip, registers.rsp & DEPTH_MASK), is_leaving.into());
-        match self.sys.attempt_hold(shorten(place), is_leaving) {
+        let coarse = shorten(mix(registers.rip, is_leaving.into()));
+        match self.sys.attempt_hold(Place { exact: shorten(place), coarse }, is_leaving) {
             Some(Attempt::Hold(hold)) if hold.point == Point::Stop => {
                 self.hold(hold)?;
                 if is_leaving {

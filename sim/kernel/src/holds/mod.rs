@@ -4,6 +4,7 @@
 //! calls. A hold opens that window. A run either draws its holds, or repeats listed ones. Drawing changes nothing but
 //! the holds themselves, so the list of a run's holds repeats that run.
 
+mod names;
 mod search;
 
 use std::collections::BTreeMap;
@@ -15,10 +16,20 @@ use mettle_world::trace::Kind;
 
 use crate::Sys;
 use crate::scheduler::{Deadline, Wait};
+pub use names::Names;
 use search::Search;
 
 /// A listed hold is dropped if no thread passes its place within this time (ns).
 const PATIENCE_NS: u64 = 25_000_000;
+
+/// Identifies a stop in the code.
+#[derive(Clone, Copy, Debug)]
+pub struct Place {
+    /// This differs between the callers of one function.
+    pub exact: u32,
+    /// This does not.
+    pub coarse: u32,
+}
 
 /// Where a thread is held, counted from one of its stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,10 +103,15 @@ pub struct Holds {
 }
 
 impl Holds {
-    /// Lets the seed draw holds on the first `members` nodes.
-    pub fn draw(&mut self, streams: Streams, members: u32) {
-        let search = |member| (member, Search::new(streams, member, members));
-        self.searches = Member::all(members).map(search).collect();
+    /// Lets the seed draw holds on these nodes.
+    pub fn draw(&mut self, streams: Streams, members: &[Member]) {
+        let search =
+            |member: &Member| (*member, Search::new(streams, *member, members.len() as u32));
+        self.searches.extend(members.iter().map(search));
+    }
+
+    pub fn stop_drawing(&mut self, members: &[Member]) {
+        self.searches.retain(|member, _| !members.contains(member));
     }
 
     pub fn list(&mut self, holds: impl IntoIterator<Item = Hold>) {
@@ -131,12 +147,12 @@ impl Sys<'_> {
             && until_ns.is_none_or(|until_ns| self.clocks.now_ns() < until_ns)
     }
 
-    /// Decides whether the caller is held, at a stop in the code that `place` identifies. Unless it `can_step`, the
-    /// point is that stop. Call it only if the caller [may be held](Sys::may_hold).
-    pub fn attempt_hold(&mut self, place: u32, can_step: bool) -> Option<Attempt> {
+    /// Decides whether the caller is held at a stop. Unless it `can_step`, the point is that stop. Call it only if the
+    /// caller [may be held](Sys::may_hold).
+    pub fn attempt_hold(&mut self, place: Place, can_step: bool) -> Option<Attempt> {
         let member = self.host().member().filter(|_| self.has_neighbour_thread())?;
         let now_ns = self.clocks.now_ns();
-        if let Some(hold) = self.holds.listed_at(member, place, now_ns) {
+        if let Some(hold) = self.holds.listed_at(member, place.exact, now_ns) {
             return (can_step || hold.point == Point::Stop).then_some(Attempt::Hold(hold));
         }
         self.holds.searches.get_mut(&member)?.at_stop(place, now_ns, can_step)

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use mettle_world::member::Member;
 use mettle_world::stream::{Stream, Streams, TimeKeyedRng};
 
-use super::{Attempt, Hold, Point};
+use super::{Attempt, Hold, Place, Point};
 
 const MICROSECOND: u64 = 1_000;
 const MILLISECOND: u64 = 1_000_000;
@@ -28,7 +28,9 @@ const OCTAVES: u64 = 8;
 const FIRST_LONGEST_NS: u64 = 2 * MILLISECOND;
 const GROWTH_PARTS: u64 = 32;
 /// Each seed holds threads for at most one of these parts of the time, over all nodes.
-const TIME_PARTS: [u64; 4] = [2, 2, 4, 16];
+const TIME_PARTS: [u64; 5] = [1, 2, 2, 4, 16];
+/// Each seed takes one of these as its longest series.
+const SERIES_MAX: [u64; 3] = [1, 8, 16];
 /// After the first holds, each adds this to the mean time between two (ns). So their number grows with the root of a
 /// run's length.
 const THINNING_NS: u64 = 50 * MICROSECOND;
@@ -61,6 +63,12 @@ pub(super) struct Search {
     time_parts: u64,
     /// Whether this seed holds threads between their stops.
     steps: bool,
+    /// Whether all callers of a function count as one place. That favours the calls that a program seldom makes.
+    is_coarse: bool,
+    /// The longest series of holds at one place. Some bugs need one delay to set up the state for the next.
+    series_max: u64,
+    /// The place of the current series, and how many more of its visits are held.
+    series: (u32, u64),
     /// When each place was last passed (ns).
     passed_ns: BTreeMap<u32, u64>,
     explored: BTreeSet<u32>,
@@ -90,7 +98,10 @@ impl Search {
             longest_ns: pick(&LONGEST_NS),
             began_ns: None,
             time_parts: pick(&TIME_PARTS) * u64::from(members),
+            series_max: pick(&SERIES_MAX),
+            series: (0, 0),
             steps: style.below(3) > 0,
+            is_coarse: style.below(2) == 0,
             passed_ns: BTreeMap::new(),
             explored: BTreeSet::new(),
             recent_weight: 0,
@@ -101,14 +112,22 @@ impl Search {
         }
     }
 
-    pub(super) fn at_stop(&mut self, place: u32, now_ns: u64, can_step: bool) -> Option<Attempt> {
+    pub(super) fn at_stop(&mut self, place: Place, now_ns: u64, can_step: bool) -> Option<Attempt> {
         self.effort_left += 1;
         self.began_ns.get_or_insert(now_ns);
-        let (weight, passed_ns) = self.visit(place, now_ns);
+        let (weight, passed_ns) =
+            self.visit(if self.is_coarse { place.coarse } else { place.exact }, now_ns);
+        let place = place.exact;
         let can_step = can_step && self.steps && self.effort_left > 0;
-        let looks = can_step && self.draws(weight * LOOKS_PER_HOLD, now_ns);
-        if !looks && !self.draws(weight, now_ns) {
-            return None;
+        let continues = matches!(self.series, (series_place, 1..) if series_place == place);
+        let looks = !continues && can_step && self.draws(weight * LOOKS_PER_HOLD, now_ns);
+        if continues {
+            self.series.1 -= 1;
+        } else if !looks {
+            if !self.draws(weight, now_ns) {
+                return None;
+            }
+            self.series = (place, self.random.at(now_ns).below(self.series_max));
         }
         let longest_ns = self.longest_at(now_ns);
         let stream = self.random.at(now_ns);

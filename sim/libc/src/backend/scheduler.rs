@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use mettle_kernel::holds::{Attempt, Site};
+use mettle_kernel::holds::{Attempt, Place, Site};
 use mettle_kernel::process::ThreadId;
 use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
 use mettle_kernel::{Kernel, Sys, unsupported};
@@ -135,9 +135,9 @@ pub(super) fn account(sys: &mut Sys) {
 fn attempt_hold(sys: &mut Sys) {
     let call = sys.thread().call;
     let depth = (&raw const call).addr() as u16 & 0xfff;
-    if let Some(Attempt::Hold(hold)) =
-        sys.attempt_hold((call as u32) << 16 | u32::from(depth), false)
-    {
+    let coarse = (call as u32) << 16;
+    let place = Place { exact: coarse | u32::from(depth), coarse };
+    if let Some(Attempt::Hold(hold)) = sys.attempt_hold(place, false) {
         sys.hold_thread(hold, Site::Call(unsupported::name(call)));
     }
 }

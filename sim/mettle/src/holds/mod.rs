@@ -6,6 +6,7 @@
 mod shown;
 
 use mettle_kernel::holds::{Held, Hold, Point};
+use mettle_kinds::released::HOLD_THREADS;
 use mettle_kinds::{Declaration, Declared, Family, Parameter, submit};
 use mettle_plans::shrink::FaultActivation;
 use mettle_scenarios::Plan;
@@ -21,13 +22,6 @@ pub(crate) use shown::{annotations, lead_up};
 /// The id of `hold_threads`, which is above those of faults. Listed holds have the next ones.
 const FIRST_ID: u32 = 4_000_000_000;
 
-static DRAWN: Declaration = Declaration {
-    name: "hold_threads",
-    family: Family::Maintenance,
-    about: "Lets the seed hold threads, from the start of the run to the end of its traffic.",
-    ..Declaration::DEFAULTS
-};
-
 static LISTED: Declaration = Declaration {
     name: "hold_thread",
     about: "Holds the next thread of the target that stops at `place`.",
@@ -42,7 +36,6 @@ static LISTED: Declaration = Declaration {
     ..Declaration::DEFAULTS
 };
 
-submit!(Declared(&DRAWN));
 submit!(Declared(&LISTED));
 
 /// The parameters of `hold_thread`. Zero stands for none.
@@ -58,7 +51,7 @@ struct Parameters {
 }
 
 pub(crate) fn is_hold(planned: &PlannedFault) -> bool {
-    [DRAWN.name, LISTED.name].contains(&planned.fault.word())
+    [HOLD_THREADS.name, LISTED.name].contains(&planned.fault.word())
 }
 
 fn entry(kind: &Declaration, mut fields: Value, id: u32, target: Group) -> PlannedFault {
@@ -70,11 +63,11 @@ fn entry(kind: &Declaration, mut fields: Value, id: u32, target: Group) -> Plann
 
 /// Lets the run of a plan draw holds.
 pub(crate) fn enable(plan: &mut Plan) {
-    plan.faults.insert(0, entry(&DRAWN, json!({}), FIRST_ID, Group::All));
+    plan.faults.insert(0, entry(&HOLD_THREADS, json!({}), FIRST_ID, Group::All));
 }
 
 pub(crate) fn are_drawn(plan: &Plan) -> bool {
-    plan.faults.iter().any(|planned| planned.fault.word() == DRAWN.name)
+    plan.faults.iter().any(|planned| planned.fault.word() == HOLD_THREADS.name)
 }
 
 pub(crate) fn without(plan: &Plan) -> Plan {

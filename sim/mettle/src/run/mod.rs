@@ -139,7 +139,7 @@ impl Run {
     async fn main(self, with_holds: Plan) {
         self.world.holds(|held| {
             if holds::are_drawn(&with_holds) {
-                held.draw(self.world.streams, self.plan.members);
+                held.draw(self.world.streams, &Member::all(self.plan.members).collect::<Vec<_>>());
             }
             held.list(holds::of_phase(&with_holds, None));
         });

@@ -6,6 +6,8 @@
 #[cfg(madsim)]
 pub(super) mod freeze_thread;
 #[cfg(madsim)]
+mod hold_threads;
+#[cfg(madsim)]
 mod hold_window;
 mod phase_requests;
 #[cfg(madsim)]

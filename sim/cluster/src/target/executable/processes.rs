@@ -11,8 +11,9 @@ use std::sync::OnceLock;
 use std::task::Poll;
 
 use madsim::time::TimeHandle;
+use mettle_checker::display::duration;
 use mettle_excuses::Release;
-use mettle_exec::{Event, ExitStatus, Function, Machines, Process};
+use mettle_exec::{Event, ExitStatus, Function, Machines, Names, Process};
 use mettle_observe::model::Flags;
 use mettle_observe::observer::Observer;
 use mettle_platform::BoxFuture;
@@ -129,9 +130,15 @@ pub(crate) async fn failure() -> String {
     failure.wait_for(|it| !it.is_empty()).await.expect("the sender is never dropped").clone()
 }
 
-/// Records the files that the processes have loaded.
+/// Records the threads that were held, and the files that the processes have loaded.
 pub(crate) fn finish() {
     let model = state().observer.model();
+    let begun = state().machines.holds(|holds| std::mem::take(&mut holds.begun));
+    let names = Names::new(&begun, mettle_exec::functions_at);
+    for held in &begun {
+        let text = names.describe(held, &duration(held.hold.length_ns));
+        model.annotate(Topic::Hold, Some(held.hold.member), held.time(), text);
+    }
     match state().machines.files() {
         Ok(files) => Identity::with(model, |it| {
             it.hashes.extend(files.into_iter().map(|file| (file.path, file.hash)));
@@ -377,6 +384,35 @@ pub(crate) fn freeze_thread(
     on_frozen: impl FnOnce() + 'static,
 ) -> Option<Box<dyn Send>> {
     Some(Box::new(with_process(member, |it| it.freeze_thread(on_frozen))?))
+}
+
+/// While it exists, the seed holds the threads of some members.
+pub(crate) struct Holding {
+    members: Vec<Member>,
+    earlier_holds: usize,
+}
+
+impl Holding {
+    pub(crate) fn has_held(&self) -> bool {
+        state().machines.holds(|holds| holds.begun.len()) > self.earlier_holds
+    }
+}
+
+impl Drop for Holding {
+    fn drop(&mut self) {
+        state().machines.holds(|holds| holds.stop_drawing(&self.members));
+    }
+}
+
+/// Returns `None` if holds are turned off.
+pub(crate) fn hold_threads(members: &[Member]) -> Option<Holding> {
+    let State { chosen, machines, environment, .. } = state();
+    (!chosen.no_holds).then(|| {
+        machines.holds(|holds| {
+            holds.draw(environment.streams, members);
+            Holding { members: members.to_vec(), earlier_holds: holds.begun.len() }
+        })
+    })
 }
 
 /// Spreads the backlog of a paused member's connections over `within_ns`.

@@ -36,6 +36,10 @@ pub struct Programs {
     /// Keep only what POSIX promises through a power loss, instead of what ext4 does
     #[arg(long, requires = "server")]
     pub(crate) strict_posix: bool,
+    /// Hold no thread, even if the scenario has `hold_threads`
+    #[arg(long, requires = "server")]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) no_holds: bool,
 }
 
 fn assignment(text: &str) -> Result<String, &'static str> {
@@ -83,6 +87,7 @@ impl Programs {
             .chain(flags)
             .chain(variables)
             .chain(self.strict_posix.then(|| "--strict-posix".into()))
+            .chain(self.no_holds.then(|| "--no-holds".into()))
             .collect()
     }
 

@@ -48,3 +48,15 @@ pub(crate) fn freeze_thread(_: Member, _: impl FnOnce()) -> Option<Box<dyn Send>
 }
 
 pub(crate) fn catch_up_unevenly(_: Member, _: u64) {}
+
+pub(crate) struct Holding;
+
+impl Holding {
+    pub(crate) fn has_held(_: &Holding) -> bool {
+        false
+    }
+}
+
+pub(crate) fn hold_threads(_: &[Member]) -> Option<Holding> {
+    None
+}
