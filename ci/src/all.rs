@@ -7,7 +7,7 @@ use anstream::eprintln;
 use clap::ValueEnum;
 
 use crate::{
-    api, cargo, determinism, dist, executables, fresh_seeds, install, manual, python,
+    api, benchmark, cargo, determinism, dist, executables, fresh_seeds, install, manual, python,
     released_plans, systems, tidy, tools, upgrade,
 };
 
@@ -54,6 +54,8 @@ pub(crate) enum Part {
     Example,
     /// Redis, PostgreSQL, NATS and ZooKeeper, each with a safe and an unsafe setting
     Systems,
+    /// Small programs with one classic bug each are caught, and their corrected twins pass
+    Bugs,
     /// The binaries install from git and from the packaged crates, and work in an empty directory
     Install,
     /// The archive of `cargo ci dist` works in an empty directory, without Rust
@@ -106,6 +108,7 @@ impl Part {
             Part::Executables => executables::check(root),
             Part::Example => cargo::example(root),
             Part::Systems => systems::check(root),
+            Part::Bugs => benchmark::check(root),
             Part::Install => install::check(root),
             Part::Dist => crate::reported(dist::check(root)),
             Part::Manual => manual::check(root),

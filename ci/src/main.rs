@@ -2,6 +2,7 @@
 
 mod all;
 mod api;
+mod benchmark;
 mod cargo;
 mod clients;
 mod compare;

@@ -1,54 +1,7 @@
 //! The command `mettle`, with shell scripts as servers and clients.
 
-use std::path::PathBuf;
-
+use crate::project::{IDLE, Project, REPORT, run, shell};
 use crate::support::{PTRACE, assert_has};
-
-const HEAD: &str = "title = 't'\nwhy = 'w'\ncluster.converge_within = '3s'\n";
-const IDLE: &str = "[[role]]\ncommand = ['sleep', '1000']\n";
-
-/// A directory with a system file.
-struct Project(PathBuf);
-
-impl Project {
-    /// `keys` precede the first table.
-    fn new(name: &str, keys: &str, tables: &[&str]) -> Project {
-        let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("system-files").join(name);
-        let _ = std::fs::remove_dir_all(&directory);
-        std::fs::create_dir_all(&directory).unwrap();
-        let text = format!("{HEAD}{keys}\n{}\n[traffic]\nduration = '1s'\n", tables.join("\n"));
-        std::fs::write(directory.join("s.toml"), text).unwrap();
-        Project(directory)
-    }
-
-    #[track_caller]
-    fn prints(&self, arguments: &str, code: i32, parts: &[&str]) {
-        let mut mettle = std::process::Command::new(env!("CARGO_BIN_EXE_mettle"));
-        let output = mettle.args(arguments.split(' ')).current_dir(&self.0).output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert_eq!(output.status.code(), Some(code), "{text}");
-        assert_has(&text, parts);
-    }
-
-    fn report(&self, file: &str) -> String {
-        std::fs::read_to_string(self.0.join(REPORT).join(file)).unwrap()
-    }
-}
-
-const REPORT: &str = "target/simulations/s/seed-0";
-
-/// Returns a table whose command is a shell script.
-fn shell(table: &str, script: &str) -> String {
-    format!("{table}\ncommand = ['sh', '-c', '''{script}''']\n")
-}
-
-/// Runs a system without faults.
-#[track_caller]
-fn run(name: &str, tables: &[&str], code: i32, parts: &[&str]) -> Project {
-    let project = Project::new(name, "faults = []", tables);
-    project.prints("run s.toml", code, parts);
-    project
-}
 
 /// Returns clients that answer each request with the rest of a JSON object.
 fn clients(rest: &str) -> String {
@@ -207,7 +160,7 @@ fn a_false_assertion_fails_the_run() {
 
 #[test(needs(PTRACE))]
 fn an_escape_leaves_the_log() {
-    let role = shell("[[role]]", "echo before; mkfifo pipe; unshare -n true; sleep 99");
+    let role = shell("[[role]]", "echo before; mknod device c 1 3; unshare -n true; sleep 99");
     let project = run("escape", &[&role], 4, &["mknod", "unshare"]);
     assert_has(&project.report("log.txt"), &["before"]);
 }

@@ -292,6 +292,17 @@ fn a_loop_that_never_repeats_is_an_error() {
 }
 
 #[test(needs(PTRACE))]
+fn hardware_entropy_follows_the_seed_where_cpuid_does_not_trap() {
+    let output = |seed| {
+        let program =
+            edited(own("entropy"), |program| (program.seed, program.hides_cpu) = (seed, false));
+        passes(&program).output
+    };
+    assert_eq!(output(1), output(1));
+    assert_ne!(output(1), output(2));
+}
+
+#[test(needs(PTRACE))]
 fn a_tuned_thread_and_its_new_threads_still_use_the_real_cpu() {
     let real = || (Instant::now(), std::arch::x86_64::__cpuid(1).eax);
     let (before, allowed, tuning) = (real(), cores(), Tuning::apply());

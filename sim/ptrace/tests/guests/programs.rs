@@ -28,6 +28,7 @@ pub(crate) fn run(name: &str) {
         "count" => unsafe {
             asm!("2: inc qword ptr [{}]", "cmp eax, eax", "jmp 2b", in(reg) WORD.as_ptr());
         },
+        "entropy" => entropy(),
         "int80" => unsafe { asm!("int 0x80", inout("eax") 20 => _) },
         "overflow" => println!("{}", recurse(0)),
         "calls" => (0..100_000).for_each(|_| std::thread::yield_now()),
@@ -41,6 +42,18 @@ pub(crate) fn run(name: &str) {
         }
         _ => panic!("no guest is named {name}"),
     }
+}
+
+fn entropy() {
+    let (wide, narrow, short, has_value): (u64, u64, u64, u8);
+    unsafe {
+        asm!(
+            "rdrand r9", "rdseed esi", "rdrand cx", "setc al",
+            out("r9") wide, inout("rsi") u64::MAX => narrow, inout("rcx") u64::MAX => short, out("al") has_value,
+        );
+    }
+    assert_eq!((narrow >> 32, !short >> 16, has_value), (0, 0, 1));
+    println!("{wide} {narrow} {short}");
 }
 
 fn recurse(depth: u64) -> u64 {

@@ -13,8 +13,14 @@ use libc::*;
 
 use super::Guest;
 
-pub(super) const GUESTS: &[Guest] =
-    &[("users", users), ("usual-files", files), ("interfaces", interfaces), ("unix", sockets)];
+pub(super) const GUESTS: &[Guest] = &[
+    ("users", users),
+    ("capabilities", capabilities),
+    ("socket-tables", socket_tables),
+    ("usual-files", files),
+    ("interfaces", interfaces),
+    ("unix", sockets),
+];
 
 /// Without root, it compares the errors.
 unsafe fn users() {
@@ -38,6 +44,49 @@ unsafe fn users() {
     show!(ids());
     call!(setuid(0), setuid(3), setreuid(!0, 5), geteuid());
     show!(ids());
+}
+
+/// Without root, it compares the errors.
+unsafe fn capabilities() {
+    const KILL: u32 = 1 << 5;
+    let header = [0x2008_0522_u32, 0];
+    let set = |sets: [u32; 3]| syscall(SYS_capset, &header, &[sets, [0; 3]]);
+    let get = || {
+        let mut sets = [[0_u32; 3]; 2];
+        syscall(SYS_capget, &header, &mut sets);
+        sets[0].map(|set| set & KILL)
+    };
+    let control =
+        |option, first: c_ulong, second: c_ulong| prctl(option, first, second, 0_u64, 0_u64);
+    call!(
+        control(PR_CAPBSET_READ, 99, 0),
+        control(PR_SET_KEEPCAPS, 1, 0),
+        control(PR_GET_KEEPCAPS, 0, 0),
+        setuid(5)
+    );
+    show!(get());
+    call!(set([KILL, 0, 0]), set([KILL; 3]), control(PR_CAPBSET_DROP, 5, 0));
+    call!(
+        control(PR_CAP_AMBIENT, PR_CAP_AMBIENT_RAISE as _, 5),
+        control(PR_CAP_AMBIENT, PR_CAP_AMBIENT_IS_SET as _, 5)
+    );
+    call!(
+        set([0; 3]),
+        control(PR_CAP_AMBIENT, PR_CAP_AMBIENT_IS_SET as _, 5),
+        set([KILL; 3]),
+        setuid(0)
+    );
+    show!(get());
+}
+
+unsafe fn socket_tables() {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap();
+    let local = format!("0100007F:{:04X}", address.port());
+    let table = fs::read_to_string("/proc/net/tcp").unwrap();
+    let rows = table.lines().map(|row| row.split_whitespace().collect::<Vec<_>>());
+    let listening: Vec<_> = rows.filter(|row| row[1] == local && row[3] == "0A").collect();
+    show!(listening.len(), &listening[0][2..5]);
 }
 
 unsafe fn files() {

@@ -21,6 +21,8 @@ macro_rules! call {
     }};
 }
 
+mod channels;
+mod locks;
 mod machine;
 mod processes;
 mod sharing;
@@ -34,7 +36,9 @@ use crate::world::{PTRACE, World, member};
 
 /// Runs the guest of this name, if there is one.
 pub(crate) fn run(name: &str) -> bool {
-    let guests = [machine::GUESTS, processes::GUESTS, sharing::GUESTS].concat();
+    let guests =
+        [channels::GUESTS, locks::GUESTS, machine::GUESTS, processes::GUESTS, sharing::GUESTS]
+            .concat();
     let guest = guests.into_iter().find(|it| it.0 == name);
     // SAFETY: a guest has one thread, and passes only pointers to its own variables.
     guest.map(|(_, main)| unsafe { main() }).is_some()
@@ -116,4 +120,14 @@ fn processes_are_as_on_linux() {
 #[test(needs(PTRACE))]
 fn shared_memory_and_timer_signals_are_as_on_linux() {
     compare(sharing::GUESTS);
+}
+
+#[test(needs(PTRACE))]
+fn futexes_and_semaphores_are_as_on_linux() {
+    compare(locks::GUESTS);
+}
+
+#[test(needs(PTRACE))]
+fn passed_descriptors_named_pipes_and_notifications_are_as_on_linux() {
+    compare(channels::GUESTS);
 }

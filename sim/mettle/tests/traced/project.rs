@@ -1,0 +1,59 @@
+//! A directory in which a test runs the command `mettle`.
+
+use std::path::PathBuf;
+
+use crate::support::assert_has;
+
+const HEAD: &str = "title = 't'\nwhy = 'w'\ncluster.converge_within = '3s'\n";
+pub(crate) const IDLE: &str = "[[role]]\ncommand = ['sleep', '1000']\n";
+
+/// A directory with a system file.
+pub(crate) struct Project(pub(crate) PathBuf);
+
+impl Project {
+    /// `keys` precede the first table.
+    pub(crate) fn new(name: &str, keys: &str, tables: &[&str]) -> Project {
+        let directory = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("system-files").join(name);
+        let _ = std::fs::remove_dir_all(&directory);
+        std::fs::create_dir_all(&directory).unwrap();
+        let text = format!("{HEAD}{keys}\n{}\n[traffic]\nduration = '1s'\n", tables.join("\n"));
+        std::fs::write(directory.join("s.toml"), text).unwrap();
+        Project(directory)
+    }
+
+    #[track_caller]
+    pub(crate) fn prints(&self, arguments: &str, code: i32, parts: &[&str]) {
+        let mut mettle = std::process::Command::new(env!("CARGO_BIN_EXE_mettle"));
+        let output = mettle.args(arguments.split(' ')).current_dir(&self.0).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert_has(&text, parts);
+    }
+
+    /// Builds `./program` from C.
+    pub(crate) fn compile(&self, source: &str) {
+        std::fs::write(self.0.join("program.c"), source).unwrap();
+        let mut cc = std::process::Command::new("cc");
+        cc.args(["-O1", "-pthread", "program.c", "-o", "program", "-ldl"]);
+        assert!(cc.current_dir(&self.0).status().unwrap().success());
+    }
+
+    pub(crate) fn report(&self, file: &str) -> String {
+        std::fs::read_to_string(self.0.join(REPORT).join(file)).unwrap()
+    }
+}
+
+pub(crate) const REPORT: &str = "target/simulations/s/seed-0";
+
+/// Returns a table whose command is a shell script.
+pub(crate) fn shell(table: &str, script: &str) -> String {
+    format!("{table}\ncommand = ['sh', '-c', '''{script}''']\n")
+}
+
+/// Runs a system without faults.
+#[track_caller]
+pub(crate) fn run(name: &str, tables: &[&str], code: i32, parts: &[&str]) -> Project {
+    let project = Project::new(name, "faults = []", tables);
+    project.prints("run s.toml", code, parts);
+    project
+}
