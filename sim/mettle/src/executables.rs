@@ -30,7 +30,7 @@ impl Executables {
     }
 
     pub(crate) fn note(&self) -> Option<Finding> {
-        let reason = "this machine cannot hide its CPU's model: the run may differ on another, or if a node uses RDRAND";
+        let reason = "this machine cannot hide its CPU's model: the run may differ on another";
         (!self.hides_cpu_model).then(|| Finding {
             verdict: Status::Unknown,
             checker: CPU.to_owned(),
