@@ -122,6 +122,14 @@ fn endless_output_names_its_node() {
 }
 
 #[test(needs(PTRACE), slow)]
+fn endless_files_name_their_node() {
+    let many = shell("[[role]]", "i=0; while true > /tmp/$i; do i=$((i+1)); done; sleep 99");
+    run("many-files", &[&many], 4, &["m1: openat: it has created more than 50000 files in /tmp"]);
+    let large = shell("[[role]]", "cat /dev/zero > /tmp/file; sleep 99");
+    run("large-file", &[&large], 4, &["m1: write: it has written more than 1 GiB in /tmp"]);
+}
+
+#[test(needs(PTRACE), slow)]
 fn a_sweep_without_seeds_runs_for_a_minute_and_prints_their_range() {
     let script = shell("[[script]]\nphase = 'final'", "true");
     let project = Project::new("minute", "faults = []", &[IDLE, &script]);

@@ -57,7 +57,8 @@ pub(crate) use programs::with_tls;
 /// The request timeout of `mettled grpc-proxy`, which has no flag for it.
 pub(crate) const PROXY_TIMEOUT_NS: u64 = 5 * mettle_scenarios::time::SECOND;
 
-const CPU_IS_VISIBLE: &str = "that the run repeats on another CPU: this machine cannot trap `cpuid`";
+const CPU_IS_VISIBLE: &str =
+    "that the run repeats on another CPU: this machine cannot trap `cpuid`";
 
 /// The target whose members are these programs.
 pub struct Executable {

@@ -91,6 +91,7 @@ impl Sys<'_> {
 
     pub(super) fn mkdir(&mut self, at: At, mode: Arg) -> Outcome {
         let ((mount, name), mode) = (self.new_name(at, true)?, self.masked(mode.int()) & 0o1777);
+        self.count_growth(mount, 0, 1)?;
         let created = self.create_entry(mount, name, NewFile::Directory, mode);
         self.await_name(mount, created)
     }

@@ -125,6 +125,7 @@ impl Sys<'_> {
             _ => {}
         }
         let (mut end, is_direct) = (LEN_MAX.min(at + len as u64), opened.has(libc::O_DIRECT));
+        self.count_growth(mount, len as u64, 0)?;
         let mut bytes = buffers.gather()?;
         let written = self.issue(mount, |volume, caller| {
             if volume.stored_bytes(file) > STORED_MAX {

@@ -8,7 +8,7 @@
 //! | `outside`, `generated` | the read-only files around those, and among them `/proc`, `/sys` and `/dev` |
 //! | `initial`, `executable` | the first files of a disk, and the programs that `exec` finds |
 //! | `open`, `directory`, `metadata` | open files, names, and `stat` |
-//! | `file`, `resize`, `copy`, `mapping`, `mirror` | the contents of files |
+//! | `file`, `growth`, `resize`, `copy`, `mapping`, `mirror` | the contents of files |
 //! | `sync`, `lock`, `inotify` | durability, advisory locks, and notices of changes |
 #![allow(
     clippy::many_single_char_names,
@@ -20,6 +20,7 @@ mod directory;
 mod executable;
 mod file;
 mod generated;
+mod growth;
 mod initial;
 mod inotify;
 mod lock;
@@ -73,6 +74,7 @@ pub(super) struct HostFiles {
     inotifies: BTreeSet<ObjectId>,
     /// The number of renames, which pairs the two events of each.
     renames: u32,
+    growth: growth::Growth,
     mirrors: BTreeMap<Node, mapping::MappedFile>,
 }
 

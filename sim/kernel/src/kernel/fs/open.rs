@@ -235,6 +235,7 @@ impl Sys<'_> {
         flags: i32,
         mode: Arg,
     ) -> Outcome {
+        self.count_growth(mount, 0, 1)?;
         let mode = self.masked(mode.int());
         let created = self.create_entry(mount, name, new, mode);
         self.finish_open(

@@ -16,6 +16,8 @@ use crate::raw::Arg;
 type Header = [Arg; 7];
 
 const CONTROL_HEADER: usize = size_of::<libc::cmsghdr>();
+/// The time to live with which a datagram arrives. No router lowers it.
+const HOPS: i32 = 64;
 /// Maximum number of messages in one call, as on Linux.
 const BATCH_MAX: usize = 1024;
 
@@ -79,8 +81,10 @@ fn control_for(socket: &Socket, to: IpAddr, room: usize) -> (Vec<u8>, bool) {
     add(SOL_IPV6, libc::IPV6_RECVPKTINFO, libc::IPV6_PKTINFO, &[&as_v6(to).octets(), &interface]);
     if let IpAddr::V4(to) = to {
         add(SOL_IP, libc::IP_PKTINFO, libc::IP_PKTINFO, &[&interface, &to.octets(), &to.octets()]);
+        add(SOL_IP, libc::IP_RECVTTL, libc::IP_TTL, &[&HOPS.to_ne_bytes()]);
         add(SOL_IP, libc::IP_RECVTOS, libc::IP_TOS, &[&[0]]);
     } else {
+        add(SOL_IPV6, libc::IPV6_RECVHOPLIMIT, libc::IPV6_HOPLIMIT, &[&HOPS.to_ne_bytes()]);
         add(SOL_IPV6, libc::IPV6_RECVTCLASS, libc::IPV6_TCLASS, &[&[0; 4]]);
     }
     (bytes, is_truncated)
