@@ -12,8 +12,9 @@ use crate::tools::succeeds;
 
 const DIRECTORY: &str = "sim/examples/bugs";
 const PROGRAMS: [&str; 4] = ["client", "files", "front", "wal"];
-/// Each sweep has one job, so this is about a CPU-minute.
-const HOURS: &str = "0.0167";
+/// A twin must pass these, which take about a CPU-minute. The search for a bug stops at its first failure.
+const TWIN_SEEDS: &str = "0..120";
+const SEARCHED_SEEDS: &str = "0..400";
 
 /// The variant, its system file, its server if the file asks for one, and the check that must fail.
 const BUGS: [(&str, &str, &str, &str); 16] = [
@@ -52,11 +53,11 @@ pub(crate) fn check(root: &Path) -> bool {
         return false;
     }
     let results = BUGS.map(|(variant, file, server, check)| {
-        let sweep = |mode: &str| {
+        let sweep = |mode: &str, seeds: &str| {
             let mut sweep = Command::new(target(root).join("release/mettle"));
             sweep.arg("sweep").arg(sources.join(file).with_extension("toml"));
             sweep.args(["--faults", "all", "--jobs", "1", "--shrink-seconds", "0", "--json"]);
-            sweep.args(["--seeds", "0..1000000", "--hours", HOURS, "--report-dir"]);
+            sweep.args(["--seeds", seeds, "--report-dir"]);
             sweep.arg(programs.join("reports").join(format!("{variant}-{mode}")));
             sweep.arg(format!("--set=programs={}", programs.display()));
             sweep.args([format!("--set=variant={variant}"), format!("--set=mode={mode}")]);
@@ -64,7 +65,9 @@ pub(crate) fn check(root: &Path) -> bool {
             let output = sweep.output().ok()?;
             Some((output.status.code()?, serde_json::from_slice::<Value>(&output.stdout).ok()?))
         };
-        let (Some((_, bug)), Some((twin_code, twin))) = (sweep("bug"), sweep("fixed")) else {
+        let (Some((_, bug)), Some((twin_code, twin))) =
+            (sweep("bug", SEARCHED_SEEDS), sweep("fixed", TWIN_SEEDS))
+        else {
             eprintln!("ci: bugs FAILED: a sweep of {variant} gave no result");
             return false;
         };

@@ -57,7 +57,8 @@ fn each_entry_has_its_own_name_and_a_test_that_mentions_it() {
     for Excuse { name, test: (file, test), .. } in all() {
         assert!(names.insert(name), "two excuses are named {name}");
         let source = std::fs::read_to_string(root.join(file)).expect(file);
-        let mut tests = source.split("#[test]").skip(1);
+        let mut tests =
+            source.split("#[test").skip(1).filter_map(|text| Some(text.split_once(']')?.1));
         let body = tests.find(|it| it.trim_start().starts_with(&format!("fn {test}(")));
         let body = body.unwrap_or_else(|| panic!("{file} has no test {test}"));
         assert!(body.to_lowercase().contains(name), "{test} does not mention {name}");

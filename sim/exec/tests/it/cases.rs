@@ -91,8 +91,8 @@ fn signals_faults_and_panics_end_a_process_as_on_linux() {
 
 #[test(needs(PTRACE))]
 fn what_is_not_simulated_is_a_named_escape() {
-    let escape = started("inotify").wait(HOST).unwrap_err().to_string();
-    assert!(escape.contains("inotify_init1 is not simulated"), "{escape}");
+    let escape = started("message-queue").wait(HOST).unwrap_err().to_string();
+    assert!(escape.contains("msgget: system call"), "{escape}");
     let mut world = running("futex-wait");
     world.tasks[&HOST].process.signal(libc::SIGSTOP);
     assert!(world.wait(HOST).unwrap_err().reason.starts_with("SIGSTOP"));

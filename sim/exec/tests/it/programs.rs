@@ -43,7 +43,7 @@ pub(crate) fn run(name: &str) {
         _ => unsafe {
             let futex = |operation: i32| libc::syscall(libc::SYS_futex, &WORD, operation, 1, 0);
             match name {
-                "inotify" => _ = libc::inotify_init1(0),
+                "message-queue" => _ = libc::msgget(libc::IPC_PRIVATE, 0),
                 "crash" => std::ptr::dangling_mut::<u8>().write_volatile(0),
                 "futex-wait" => _ = futex(libc::FUTEX_WAIT),
                 "futex-wake" => assert_eq!(futex(libc::FUTEX_WAKE), 0),

@@ -45,13 +45,23 @@ const EARLY_NS: u64 = 5 * MILLISECOND;
 /// A hold is up to `1 << STEP_OCTAVES` instructions after its stop.
 const STEP_OCTAVES: u64 = 11;
 /// The instructions after a new place that are searched for atomic ones.
-const EXPLORED_STEPS: u32 = 3_000;
+const EXPLORED_STEPS: u32 = 1_500;
 /// A thread looks for atomic instructions this many times as often as it is held.
 const LOOKS_PER_HOLD: u64 = 4;
 /// A single step or a breakpoint costs about as much real time as a stop. A run may make this many, over all nodes,
 /// and one more for every few stops.
 const FIRST_EFFORT: u64 = 12_000;
 const STOPS_PER_EFFORT: u64 = 16;
+
+/// Where a seed holds threads, besides their stops. Steps and breakpoints are dear, so it spends them on one purpose.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Aim {
+    OnlyStops,
+    Instructions,
+    Atomics,
+}
+
+const AIMS: [Aim; 4] = [Aim::OnlyStops, Aim::Instructions, Aim::Atomics, Aim::Atomics];
 
 pub(super) struct Search {
     member: Member,
@@ -61,8 +71,7 @@ pub(super) struct Search {
     began_ns: Option<u64>,
     /// Its threads are held for at most one part in this many of the time.
     time_parts: u64,
-    /// Whether this seed holds threads between their stops.
-    steps: bool,
+    aim: Aim,
     /// Whether all callers of a function count as one place. That favours the calls that a program seldom makes.
     is_coarse: bool,
     /// The longest series of holds at one place. Some bugs need one delay to set up the state for the next.
@@ -100,7 +109,7 @@ impl Search {
             time_parts: pick(&TIME_PARTS) * u64::from(members),
             series_max: pick(&SERIES_MAX),
             series: (0, 0),
-            steps: style.below(3) > 0,
+            aim: AIMS[style.below(AIMS.len() as u64) as usize],
             is_coarse: style.below(2) == 0,
             passed_ns: BTreeMap::new(),
             explored: BTreeSet::new(),
@@ -118,21 +127,21 @@ impl Search {
         let (weight, passed_ns) =
             self.visit(if self.is_coarse { place.coarse } else { place.exact }, now_ns);
         let place = place.exact;
-        let can_step = can_step && self.steps && self.effort_left > 0;
+        let aim = if can_step && self.effort_left > 0 { self.aim } else { Aim::OnlyStops };
         let continues = matches!(self.series, (series_place, 1..) if series_place == place);
-        let looks = !continues && can_step && self.draws(weight * LOOKS_PER_HOLD, now_ns);
+        // Most places are passed only once, at the start. They would use up the steps.
+        let looks = aim == Aim::Atomics && passed_ns.is_some();
         if continues {
             self.series.1 -= 1;
-        } else if !looks {
-            if !self.draws(weight, now_ns) {
-                return None;
-            }
+        } else if !self.draws(if looks { weight * LOOKS_PER_HOLD } else { weight }, now_ns) {
+            return None;
+        } else if !looks && (self.is_coarse || self.aim != Aim::Atomics) {
             self.series = (place, self.random.at(now_ns).below(self.series_max));
         }
         let longest_ns = self.longest_at(now_ns);
         let stream = self.random.at(now_ns);
-        let length_ns = log_uniform(stream, longest_ns, OCTAVES);
-        let point = if can_step && stream.below(4) == 0 {
+        let length_ns = log_uniform(stream, longest_ns, if looks { OCTAVES / 2 } else { OCTAVES });
+        let point = if aim == Aim::Instructions && stream.below(2) == 0 {
             Point::Steps(log_uniform(stream, 1 << STEP_OCTAVES, STEP_OCTAVES) as u32)
         } else {
             Point::Stop

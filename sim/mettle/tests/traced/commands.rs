@@ -37,8 +37,7 @@ fn a_panic_is_no_exit() {
 fn an_exception_that_ends_only_its_thread_is_a_panic() {
     let sim = alone(|_| {
         let output = "Exception in thread \"worker\" java.lang.AssertionError\n";
-        // Without inotify, `tail` sleeps between its reads.
-        Command::new("tail").args(["---disable-inotify", "-f", "/etc/out"]).file("/etc/out", output)
+        Command::new("tail").args(["-f", "/etc/out"]).file("/etc/out", output)
     });
     failure(sim, &["no_panic: m1 panicked: Exception in thread \"worker\""]);
 }

@@ -64,8 +64,8 @@ fn a_hang_shows_its_stack() {
 fn an_escape_shows_its_stack() {
     // SAFETY: the call takes no pointer.
     error(
-        isolated(|| _ = unsafe { libc::inotify_init() }),
-        &["file notifications are not simulated", CULPRIT],
+        isolated(|| _ = unsafe { libc::msgget(libc::IPC_PRIVATE, 0) }),
+        &["msgget: system call", CULPRIT],
     );
 }
 
