@@ -61,6 +61,8 @@ static void handle(const char *request, char *reply) {
         early_value = load(0);
     }
     flock(lock, LOCK_EX);
+    // Another process may have ended between its rename and its sync.
+    if (is_variant("process-race")) sync_directory();
     if (sscanf(request, "\"put\":[%ld,%ld]", &key, &value) == 2) {
         save(key, value);
         reply_value(reply, 0);

@@ -9,7 +9,7 @@ const TOPICS = {
   lock: { name: "locks", colour: "watch", recent: 2, checks: "lock." },
   step: { name: "steps", colour: "operator", recent: 0 },
   call: { name: "calls", colour: "client", recent: 0 },
-  hold: { name: "held threads", colour: "clock", recent: 0 },
+  hold: { name: "holds", colour: "clock", recent: 0 },
   disk: { name: "lost data", colour: "process", recent: 0 },
 };
 const TRACKS_MAX = 4, TRACK_HEIGHT = 18;

@@ -95,6 +95,14 @@ impl Sys<'_> {
             libc::SYS_setpriority => {
                 self.attributes_of(b.int()).map(|it| it.nice = c.int().clamp(-20, 19)).and(Ok(0))
             }
+            libc::SYS_sched_getscheduler
+            | libc::SYS_sched_setscheduler
+            | libc::SYS_sched_getparam
+            | libc::SYS_sched_setparam
+                if a.int() < 0 =>
+            {
+                errno(libc::EINVAL)
+            }
             libc::SYS_sched_getscheduler => {
                 self.attributes_of(a.int()).map(|it| it.policy as usize)
             }
@@ -131,7 +139,7 @@ impl Sys<'_> {
 
     /// Finds a thread of the host by its simulated id, or by the real one that glibc has stored.
     pub(super) fn attributes_of(&mut self, id: i32) -> Outcome<&mut ThreadAttributes> {
-        let Ok(id) = usize::try_from(id) else { return errno(libc::EINVAL) };
+        let id = id as usize;
         let leader = self.process().leader;
         if id == 0 {
             return Ok(&mut self.thread().attributes);

@@ -317,9 +317,10 @@ impl Sys<'_> {
     pub fn check_descriptor_limit(&self) -> Outcome<()> {
         let process = self.process_id();
         let is_own = |(fd, it): &(&i32, &Descriptor)| {
-            **fd < FIRST
-                || self.is_isolated()
-                || it.owner.unwrap_or(self.objects[&it.object].process) == process
+            if self.is_isolated() {
+                return (**fd as usize) < self.descriptor_limit();
+            }
+            **fd < FIRST || it.owner.unwrap_or(self.objects[&it.object].process) == process
         };
         let (limit, open) = (self.descriptor_limit(), self.table().len());
         if open >= OPEN_MAX || open >= limit && self.table().iter().filter(is_own).count() >= limit

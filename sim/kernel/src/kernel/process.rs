@@ -107,7 +107,7 @@ impl Process {
 
 pub struct Thread {
     pub process: ProcessId,
-    /// The id that the program sees. With isolation, ids begin anew at each start of a host, as in a container.
+    /// The id that the program sees. With isolation, ids repeat after a restart of the host, as in a container.
     pub tid: usize,
     /// That of its process.
     pub(super) group: usize,

@@ -118,6 +118,12 @@ impl ProcessSignals {
         }
     }
 
+    /// Returns the set of the signals that are ignored explicitly.
+    pub(super) fn ignored(&self) -> u64 {
+        let ignored = self.actions.iter().filter(|(_, action)| action.handler == Arg::SIG_IGN);
+        ignored.fold(0, |set, (signal, _)| set | bit(*signal))
+    }
+
     /// Returns whether children that end leave nothing to wait for.
     pub(super) fn discards_children(&self) -> bool {
         let action = self.action(libc::SIGCHLD);

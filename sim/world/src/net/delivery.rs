@@ -67,7 +67,7 @@ impl Network {
     }
 
     /// Returns the faults that block this connection's traffic from `from` to `to`.
-    fn blockers(&mut self, id: EndId, from: Host, to: Host) -> Vec<FaultId> {
+    pub(super) fn blockers(&mut self, id: EndId, from: Host, to: Host) -> Vec<FaultId> {
         let mut faults: Vec<FaultId> = self.link(from, to).holding().collect();
         faults.extend(self.connections.get(id.connection).and_then(|c| c.silenced));
         faults

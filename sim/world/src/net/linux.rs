@@ -113,6 +113,10 @@ impl Network {
         }
         self.note(now_ns, from.member(), "keepalive", id, 0);
         if self.is_blocked(id, from, to) {
+            // A probe repeats one byte of the stream.
+            for fault in self.blockers(id, from, to) {
+                self.credit(fault, |effect| effect.bytes_held += 1);
+            }
             return false;
         }
         let delays =

@@ -232,10 +232,11 @@ impl Sys<'_> {
         format!(
             "Name:\t{}\nState:\tS (sleeping)\nTgid:\t{pid}\nPid:\t{pid}\nPPid:\t{}\nTracerPid:\t0\n\
              Uid:\t{user}\t{user}\t{user}\t{user}\nGid:\t{group}\t{group}\t{group}\t{group}\n\
-             VmSize:\t{size} kB\nVmRSS:\t{resident} kB\nThreads:\t{}\n{}",
+             VmSize:\t{size} kB\nVmRSS:\t{resident} kB\nThreads:\t{}\nSigIgn:\t{:016x}\n{}",
             process.name(),
             self.parent_pid(id),
             self.tasks(id).len(),
+            process.signals.ignored(),
             credentials.capabilities.status(),
             pid = process.pid()
         )
