@@ -168,6 +168,8 @@ impl Member {
         self.disk.snapshot = stored.snapshot.clone();
         self.disk.entries.clone_from(&stored.entries);
         announce_start(self.config.id);
+        // A process draws its own seed. With the same one, each start would repeat the first election timeouts.
+        self.config.seed = self.config.seed.wrapping_add(1 << 32);
         self.core = Core::new(self.config.clone(), stored);
         self.announce_kinds();
     }
