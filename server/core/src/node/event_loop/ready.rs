@@ -42,7 +42,7 @@ impl EventLoop {
     fn process_ready(&mut self, ready: Ready) {
         self.integrity.publish_history(&mut self.node);
         for message in ready.messages {
-            if self.integrity.is_unelectable(&self.node, &message) {
+            if self.integrity.withholds(&self.node, &message) {
                 continue;
             }
             let to = message.to;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use super::Integrity;
-use crate::consensus::types::{Membership, Message, MessageBody, NodeId};
+use crate::consensus::types::{MemberKind, Membership, Message, MessageBody, NodeId};
 use crate::log::log;
 use crate::node::context::Context;
 use crate::node::{Fatal, wait_reasons};
@@ -164,6 +164,20 @@ impl Integrity {
             .unwrap_or_default();
         let candidate = Position { term: last_term, index: last_index };
         candidate.max(own.report().history.last) < required
+    }
+
+    /// Returns whether this member keeps a vote request to itself, because it must not be elected.
+    ///
+    /// An arbiter that has committed more still gets a pre-vote. It denies that, and stops deferring its own campaign.
+    pub(crate) fn withholds(&self, node: &Context, message: &Message) -> bool {
+        if let MessageBody::PreVote { last_index, last_term } = message.body
+            && node.core.kind_of(message.to) == MemberKind::Arbiter
+            && self.quorum.committed.get(&message.to)
+                > Some(&Position { term: last_term, index: last_index })
+        {
+            return false;
+        }
+        self.is_unelectable(node, message)
     }
 
     /// Returns whether `peer` recently rejected this member because their cluster histories have diverged.
