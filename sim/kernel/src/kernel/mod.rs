@@ -30,6 +30,7 @@ mod family;
 mod fs;
 mod futex;
 pub(crate) mod guest;
+pub mod holds;
 mod io;
 mod machine;
 mod net;
@@ -62,7 +63,6 @@ use mettle_world::net::NetHandle;
 use mettle_world::stream::{Streams, TimeKeyedRng};
 use mettle_world::trace::Trace;
 
-use crate::holds::Holds;
 use crate::outcome::{Event, Totals};
 use descriptor::{Descriptor, Object, ObjectId};
 pub use fs::{DATA_DIR, ETC_DIR, Executable, InitialFile};
@@ -84,7 +84,7 @@ pub struct Kernel {
     pub clocks: Clocks,
     pub trace: Trace,
     pub totals: Totals,
-    pub holds: Holds,
+    pub holds: holds::Holds,
     pub processes: Vec<Process>,
     /// The threads that have not ended.
     pub threads: BTreeMap<ThreadId, Thread>,
@@ -161,7 +161,7 @@ impl KernelLock {
             clocks,
             trace,
             totals: Totals::default(),
-            holds: Holds::default(),
+            holds: holds::Holds::default(),
             processes: Vec::new(),
             threads: BTreeMap::new(),
             on_real_machine: |work| work(),
