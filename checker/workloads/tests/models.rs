@@ -1,0 +1,222 @@
+//! Each rule of each model fails a history, and passes a similar one.
+
+#![cfg(test)]
+
+use mettle_workloads::Model::{Bank, Counter, Kafka, Lock, Log, Map, Queue, Set};
+use mettle_workloads::{History, Model, Moment, Operation, Outcome, Promises, Verdict};
+
+const SECOND: u64 = 1_000_000_000;
+
+/// Checks operations that are separated by `;`, and begin a second apart. Each is `crash`, or has the form
+/// `FUNCTION INPUT [OUTPUT | fail | unknown] [CLIENT]`. The promises are in seconds.
+fn verdict(
+    model: Model,
+    stale: Option<u64>,
+    lost: Option<u64>,
+    text: &str,
+) -> Result<Verdict, String> {
+    let mut history = History::new(model);
+    for (id, line) in (0..).zip(text.split(';')) {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let moment = |order| Moment { order, ns: id * SECOND };
+        if words == ["crash"] {
+            history.push_crash(moment(2 * id));
+            continue;
+        }
+        let outcome = match words.get(2) {
+            Some(&"fail") => Outcome::Aborted,
+            Some(&"unknown") => Outcome::Unknown,
+            _ => Outcome::Committed,
+        };
+        let json = |index: usize| words.get(index).and_then(|word| serde_json::from_str(word).ok());
+        let process = words.get(3).map_or(100 + id, |word| u64::from(word.as_bytes()[0]));
+        let mut operation = Operation::new(id, process, words[0], outcome, moment(2 * id + 1));
+        operation.call = Some(moment(2 * id));
+        operation.input = json(1).unwrap_or_default();
+        operation.output = json(2).unwrap_or_default();
+        history.push(&operation)?;
+    }
+    let mut promises = Promises::default();
+    promises.stale_reads_ns = stale.map(|seconds| seconds * SECOND);
+    promises.lost_writes_ns = lost.map(|seconds| seconds * SECOND);
+    Ok(history.check(&promises))
+}
+
+/// Returns the violation, the doubt, or else what was tolerated.
+fn result(model: Model, stale: Option<u64>, lost: Option<u64>, text: &str) -> String {
+    match verdict(model, stale, lost, text) {
+        Err(error) => error,
+        Ok(Verdict { violation: Some(violation), .. }) => violation.reason,
+        Ok(Verdict { doubt: Some(doubt), .. }) => doubt.to_owned(),
+        Ok(verdict) => format!("pass: {}", verdict.tolerated),
+    }
+}
+
+#[track_caller]
+fn expect(model: Model, cases: &[(&str, &str)]) {
+    for (text, ending) in cases {
+        let result = result(model, None, None, text);
+        assert!(result.ends_with(ending), "{text}: {result}");
+    }
+}
+
+const PASS: &str = "pass: ";
+
+#[test]
+fn a_set_has_what_was_added() {
+    expect(
+        Set,
+        &[
+            ("add 1; add 2 unknown; add 3 fail; read - [1]", PASS),
+            ("add 9; add 10; add 3; read - [3]", "#0 had written it 3 s earlier; lost: 9, 10"),
+            ("add 1 unknown; read - [1]; read - []", "#1 had read it 1 s earlier; lost: 1"),
+            ("add 1; read - []; read - [1]", "; missed: 1"),
+            ("add 1 fail; read - [1,2]", "although #0 failed; never written: 1, 2"),
+            ("read - [1]; add 1", "; never written: 1"),
+            ("add 1; read - [1,1]", "; duplicated: 1"),
+            ("add 1", "nothing was checked"),
+            ("add 1; add 1", "must be unique"),
+            ("put 1", "which has `add` and `read`"),
+        ],
+    );
+}
+
+#[test]
+fn a_log_has_one_order() {
+    expect(
+        Log,
+        &[
+            ("append 1 unknown; append 2; read - [2]; read - [2,1]", PASS),
+            ("append 1; append 2; read - [2,1]", "; reordered: 1"),
+            ("append 1 unknown; append 2; read - [2]; read - [1,2]", "; reordered: 2"),
+            ("append 1; append 2; read - [1,1,2]", "twice; duplicated: 1"),
+            ("append 1; append 2; append 3; read - [1,3]", "; lost: 2"),
+        ],
+    );
+}
+
+#[test]
+fn a_map_has_its_latest_values() {
+    expect(
+        Map,
+        &[
+            ("write [0,1] unknown; write [0,2]; write [1,3]; read - [0,1]", PASS),
+            ("write [0,1]; write [0,2]; read - [0,1]", "; lost: 2 of key 0"),
+            ("write [0,1]; read - [1,1]", "; never written: 1 of key 1"),
+        ],
+    );
+}
+
+#[test]
+fn a_weaker_promise_is_measured_and_has_a_limit() {
+    for (model, write, old, new) in [
+        (Set, "add 1", "[]", "[1]"),
+        (Log, "append 1", "[]", "[1]"),
+        (Map, "write [0,1]", "[0,null]", "[0,1]"),
+        (Counter, "add 1", "0", "1"),
+    ] {
+        let stale = format!("{write}; read - {old}; read - {old}; read - {new}");
+        assert_eq!(result(model, Some(2), None, &stale), "pass: 2 stale reads, up to 2 s behind");
+        let lost = format!("{write}; read - {new}; crash; read - {old}; read - {old}");
+        let expected = "pass: 1 lost write, acknowledged up to 2 s before a crash";
+        assert_eq!(result(model, None, Some(2), &lost), expected);
+        for (stale_limit, lost_limit, text) in [
+            (Some(1), None, &stale),
+            (None, Some(9), &stale),
+            (None, Some(1), &lost),
+            (Some(3), None, &lost),
+            (None, Some(9), &format!("crash; {write}; read - {old}")),
+            (None, Some(9), &format!("{write}; read - {old}; crash")),
+        ] {
+            assert!(!result(model, stale_limit, lost_limit, text).starts_with(PASS), "{text}");
+        }
+    }
+    let survived = "add 1; crash; read - [1]; read - []";
+    assert!(result(Set, None, Some(9), survived).ends_with("; lost: 1"));
+}
+
+#[test]
+fn a_counter_lies_within_its_bounds() {
+    expect(
+        Counter,
+        &[
+            ("add 1; add 2 unknown; add 4 fail; read - 1; read - 3", PASS),
+            ("add 1; add 4 fail; read - 5", "; duplicated or never written: 4"),
+            ("add 3; read - 1", "; lost or missed: 2"),
+            ("add -1", "from 0 up"),
+        ],
+    );
+}
+
+#[test]
+fn a_bank_keeps_its_money() {
+    let after = |read: &str| format!("read - [5,5]; transfer -; read - {read}");
+    expect(
+        Bank,
+        &[
+            (&after(r#"{"0":0,"1":10}"#), PASS),
+            (&after("[5,4]"), "9 instead of 10; lost: 1; wrong reads: 1 of 2"),
+            (&after("[11,-1]"), "overdraws account 1; wrong reads: 1 of 2"),
+            (&after("[10,null]"), "; lost: 1; wrong reads: 1 of 2"),
+            (&after("[5,5,0]"), "; never written: 2; wrong reads: 1 of 2"),
+        ],
+    );
+}
+
+#[test]
+fn a_queue_delivers_each_value() {
+    expect(
+        Queue,
+        &[
+            ("enqueue 1; enqueue 2; dequeue - 2; drain - [2,1]", "pass: 1 repeated dequeue"),
+            ("enqueue 1; enqueue 2; drain - [2]", "; lost: 1"),
+            ("enqueue 1; dequeue - unknown; drain - []", PASS),
+            ("enqueue 1; enqueue 2; dequeue - unknown; drain - []", "; lost: 1, 2"),
+            ("enqueue 1 fail; dequeue - 1", "; never written: 1"),
+        ],
+    );
+    let lost = "enqueue 1; enqueue 2; crash; drain - []";
+    assert!(result(Queue, None, Some(2), lost).starts_with("pass: 2 lost writes"));
+    assert!(result(Queue, None, Some(1), lost).ends_with("; lost: 1"));
+}
+
+#[test]
+fn the_tokens_of_a_lock_rise() {
+    expect(
+        Lock,
+        &[
+            ("acquire - 1 a; acquire - 1 a; acquire - null b; acquire - 5 b", PASS),
+            ("acquire - 1 a; acquire - 1 b", "; duplicated: 1"),
+            ("acquire - 1 a; release - null a; acquire - 1 a", "; duplicated: 1"),
+            ("acquire - 2; acquire - 1", "; reordered: 1"),
+            ("acquire - null", "nothing was checked"),
+        ],
+    );
+}
+
+#[test]
+fn consumers_see_each_record_in_order() {
+    let send = |offset: u64, value: u64| format!(r#"send - [["send",0,[{offset},{value}]]] p"#);
+    let poll =
+        |records: &str, client: &str| format!(r#"poll - [["poll",{{"0":{records}}}]] {client}"#);
+    let sent = [send(0, 7), send(2, 8), send(3, 9)].join(";");
+    let all = poll("[[0,7],[2,8],[3,9]]", "a");
+    let after = |rest: &[&str]| format!("{sent};{}", rest.join(";"));
+    expect(
+        Kafka,
+        &[
+            (&after(&[&all, &poll("[[2,8]]", "b")]), PASS),
+            (&after(&[&all, "assign - - a", &all]), PASS),
+            (&after(&[&all, &poll("[[2,8]]", "a")]), "; reordered: 8 of key 0"),
+            (
+                &after(&[&all, &poll("[[0,7]]", "b"), &poll("[[3,9]]", "b")]),
+                "; skipped: 8 of key 0",
+            ),
+            (&after(&[&poll("[[2,8]]", "a")]), "; lost: 7 of key 0"),
+            (&after(&[r#"read - {"0":[[0,7],[2,8]]}"#]), "; lost: 9 of key 0"),
+            (&after(&[&all, &poll("[[4,9]]", "b")]), "; duplicated: 9 of key 0"),
+            (&after(&[&all, &poll("[[4,5]]", "b")]), "; never written: 5 of key 0"),
+            (&after(&[&all, &send(3, 6)]), "; lost: 9 of key 0; reordered: 9 of key 0"),
+        ],
+    );
+}
