@@ -35,7 +35,15 @@ pub fn of_examination(
 ) -> Result<String, u64> {
     let Examination { report, skipped, .. } = examination;
     let count = recording.len();
-    let subject = Subject { file, command, history: None, nemesis: &[], times: None, skipped };
+    let subject = Subject {
+        file,
+        command,
+        history: None,
+        nemesis: &[],
+        times: None,
+        skipped,
+        workload: None,
+    };
     let (subject, rows) = match recording {
         Recording::Etcd { history, .. } => {
             let rows = each_of(history, &report.placed);
@@ -45,7 +53,12 @@ pub fn of_examination(
             )
         }
         Recording::Log(log) => {
-            let subject = Subject { nemesis: &log.nemesis, times: log.times.as_deref(), ..subject };
+            let subject = Subject {
+                nemesis: &log.nemesis,
+                times: log.times.as_deref(),
+                workload: log.workload_verdict(),
+                ..subject
+            };
             let rows = log.rows().iter().map(|row| Row {
                 call: subject.time(row.call),
                 returned: row.returned.map(|at| subject.time(at)),
@@ -70,6 +83,7 @@ pub fn page(file: &str, input: &Input, report: &Report, memory_bytes: u64) -> Re
             nemesis: &[],
             times: None,
             skipped: &Skipped::default(),
+            workload: None,
         },
         report,
         rows,
@@ -87,6 +101,7 @@ struct Subject<'a> {
     /// The time of each position in a Jepsen-style log, if it has times (ns).
     times: Option<&'a [u64]>,
     skipped: &'a Skipped,
+    workload: Option<&'a mettle_workloads::Verdict>,
 }
 
 impl Subject<'_> {
@@ -97,7 +112,7 @@ impl Subject<'_> {
 }
 
 fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
-    let Subject { file, command, history, nemesis, times, skipped } = *subject;
+    let Subject { file, command, history, nemesis, times, skipped, workload } = *subject;
     let (word, checker, reason, evidence, revision) = parts(&report.verdict);
     let counted = history.is_none() && times.is_none();
     let starts = nemesis.iter().map(|it| subject.time(it.start));
@@ -130,6 +145,7 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
         numbers.push(("records shown".to_owned(), scene.drawn().to_string(), small));
     }
     let title = file.rsplit('/').next().unwrap_or(file);
+    let not_checked = workload.into_iter().flat_map(mettle_workloads::Verdict::not_checked_lines);
     let page = Page {
         title: title.to_owned(),
         subtitle: format!("{file} · checked by mettle-check {}", Build::current().long()),
@@ -147,7 +163,9 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
         revision,
         scene,
         run: serde_json::json!({
-            "not_checked": skipped.lines().collect::<Vec<_>>(),
+            "not_checked": skipped.lines().chain(not_checked).collect::<Vec<_>>(),
+            "cycle": workload.map(mettle_workloads::Verdict::cycle),
+            "allowed": workload.map(|verdict| verdict.tolerated.to_string()),
             "excused": mettle_excuses::listed(skipped.excuses()),
             "is_jepsen": history.is_none(),
         }),

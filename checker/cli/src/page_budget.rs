@@ -12,7 +12,7 @@ use mettle_checker::history::{History, PlainOp, Record, Request};
 use mettle_page::scene::{ALL_ROWS, NEAR_ROWS};
 
 /// Bytes for an empty page's HTML, CSS and scripts, including temporary copies.
-const FRAME: u64 = 400 << 10;
+const FRAME: u64 = 420 << 10;
 /// Bytes per displayed row: its column entries (with spare capacity), string table entries and JSON output.
 const DRAWN: u64 = 560;
 /// Bytes per process, for lane assignment.

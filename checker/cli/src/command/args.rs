@@ -3,19 +3,20 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use clap::builder::{PossibleValue, PossibleValuesParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Parser, ValueEnum};
 use mettle_check::import::{About, Format};
 use mettle_check::log::{Fail, Initial, Model, Settings};
 use mettle_checker::history::Limits;
 use mettle_checker::{ClusterSettings, Options, Releases};
+use mettle_workloads::{Assumption, Level, Promises};
 
 use super::export::ExportFormat;
 
 /// The `--format` value that detects the format from the file's content.
 const AUTO: &str = "auto";
 
-/// Checks recorded etcd histories for linearizability and etcd's other guarantees.
+/// Checks recorded histories: etcd's for its guarantees, and Jepsen's for linearizability or the isolation of transactions.
 ///
 /// Exit codes: 0 legal, 1 a guarantee is violated, 3 inconclusive ("unknown"), 4 usage or input error. With several
 /// files, the most severe result applies: 1, then 4, then 3.
@@ -32,6 +33,19 @@ pub(crate) struct Args {
     /// For Jepsen-style logs: the model [default: cas-register, or kv for gets and puts]
     #[arg(long, value_enum)]
     model: Option<Model>,
+    /// For transactions: the isolation level, such as read-committed, snapshot-isolation or serializable. The prefix
+    /// strong-session- adds the order of each client, and strong- that of real time [default: strict-serializable]
+    #[arg(long, value_name = "LEVEL")]
+    isolation: Option<Level>,
+    /// For rw-register: what may be assumed about the versions of a key
+    #[arg(long, value_delimiter = ',', value_name = "RULE", value_parser = assumptions())]
+    assume: Vec<Assumption>,
+    /// For map, log, set-full and counter: a read may miss the writes of this many milliseconds before it
+    #[arg(long, value_name = "MS")]
+    stale_reads_ms: Option<u64>,
+    /// For those and total-queue: a kill may lose the writes of this many milliseconds before it
+    #[arg(long, value_name = "MS")]
+    lost_writes_ms: Option<u64>,
     /// For registers: the value before the first write, as EDN [default: nil]
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<Initial>,
@@ -120,6 +134,36 @@ impl Args {
         Settings { model: self.model, initial: self.initial.clone(), fail: self.fail }
     }
 
+    /// Returns what the recorded system promises.
+    pub(crate) fn promises(&self) -> Promises {
+        let mut promises = Promises::default();
+        promises.isolation = self.isolation;
+        promises.assumptions.clone_from(&self.assume);
+        promises.stale_reads_ns = self.stale_reads_ms.map(|ms| ms.saturating_mul(1_000_000));
+        promises.lost_writes_ns = self.lost_writes_ms.map(|ms| ms.saturating_mul(1_000_000));
+        promises
+    }
+
+    /// Names an option that the model would ignore.
+    pub(crate) fn misfit(&self) -> Option<String> {
+        let workload = self.model.and_then(Model::workload);
+        if workload.is_some() && self.initial.is_some() {
+            return Some("--initial applies only to plain registers".to_owned());
+        }
+        let (promise, _) = self.promises().misfit(workload)?;
+        let flag = if promise.contains('_') {
+            promise.replace('_', "-") + "-ms"
+        } else {
+            promise.to_owned()
+        };
+        let fits = |model: &&Model| {
+            self.promises().misfit(model.workload()).is_none_or(|(other, _)| other != promise)
+        };
+        let models: Vec<String> =
+            Model::value_variants().iter().filter(fits).map(|model| model.name()).collect();
+        Some(format!("--{flag} needs --model {}", models.join(" or ")))
+    }
+
     /// Returns the output format and path, if `--export` was given.
     pub(crate) fn export(&self) -> Result<Option<(ExportFormat, &Path)>, String> {
         let Some([form, path]) = self.export.as_deref() else { return Ok(None) };
@@ -186,4 +230,9 @@ fn formats() -> PossibleValuesParser {
         .chain(Format::all().map(|one| format(one.about())))
         .collect::<Vec<_>>()
         .into()
+}
+
+fn assumptions() -> impl TypedValueParser<Value = Assumption> {
+    PossibleValuesParser::new(Assumption::NAMES.iter().map(|(name, _)| name))
+        .try_map(|name| name.parse::<Assumption>())
 }

@@ -44,6 +44,17 @@ impl Checked {
     pub(crate) fn of(path: &Path, args: &Args, progress: &Progress<'_>) -> Self {
         progress.show("reading");
         let input = import::open_with_context(path, args.format(), args.limits(), &args.settings());
+        let input = input.and_then(|(mut input, context)| {
+            if let Recording::Log(log) = &mut input {
+                log.promise(&args.promises()).map_err(|cause| ReadError {
+                    file: path.display().to_string(),
+                    line: None,
+                    cause: cause.to_owned(),
+                    remedy: "pass history.edn, or promise no delay".to_owned(),
+                })?;
+            }
+            Ok((input, context))
+        });
         let outcome = input.map(|(input, context)| {
             progress.show(&format!("checking {} records", input.len()));
             let report = match (&input, context) {
@@ -65,6 +76,22 @@ impl Checked {
             (input, report)
         });
         Checked { file: path.display().to_string(), outcome }
+    }
+
+    /// Returns the details of a workload's verdict.
+    pub(crate) fn workload(&self) -> Option<&mettle_workloads::Verdict> {
+        let Ok((Recording::Log(log), _)) = &self.outcome else { return None };
+        log.workload_verdict()
+    }
+
+    /// Returns what was not checked.
+    pub(crate) fn not_checked(&self) -> Vec<String> {
+        let skipped = self.outcome.iter().flat_map(|(_, examination)| examination.skipped.lines());
+        skipped
+            .chain(
+                self.workload().into_iter().flat_map(mettle_workloads::Verdict::not_checked_lines),
+            )
+            .collect()
     }
 
     /// Returns the exit status for this result.

@@ -6,6 +6,7 @@ use mettle_check::import::Recording;
 use mettle_checker::build::Build;
 use mettle_checker::{Examination, Report, Skipped};
 use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::checked::Checked;
 
@@ -24,6 +25,9 @@ struct Line<'a> {
     /// The model of a Jepsen-style log.
     #[serde(skip_serializing_if = "Option::is_none")]
     model: Option<String>,
+    /// The details of a model that needs no search.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    workload: Option<Value>,
     build: Build,
 }
 
@@ -59,6 +63,7 @@ pub(crate) fn line(judged: &Checked) -> String {
                 not_checked: skipped,
                 excuses: skipped.excuses().collect(),
                 model,
+                workload: judged.workload().map(workload),
                 build,
             })
         }
@@ -75,4 +80,17 @@ pub(crate) fn line(judged: &Checked) -> String {
     let mut line = json.expect("a report serializes to JSON");
     line.push('\n');
     line
+}
+
+fn workload(verdict: &mettle_workloads::Verdict) -> Value {
+    let tolerated = verdict.tolerated;
+    json!({
+        "cycle": verdict.cycle(),
+        "stale_reads": tolerated.stale_reads,
+        "lag_ns": tolerated.lag_ns,
+        "lost_writes": tolerated.lost_writes,
+        "lost_age_ns": tolerated.lost_age_ns,
+        "redeliveries": tolerated.redeliveries,
+        "not_checked": verdict.not_checked_lines().collect::<Vec<_>>(),
+    })
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use mettle_checker::build::Build;
 use mettle_checker::{LINEARIZABILITY, Verdict};
 use mettle_page::junit::{self, Case, Problem, Status, Suite};
+use mettle_workloads::{CONSISTENCY, ISOLATION};
 
 use super::checked::Checked;
 
@@ -38,9 +39,12 @@ impl Junit {
             Err(error) => {
                 self.cases.push(case("input", Status::Error(problem("input", &error.to_string()))));
             }
-            Ok((_, mettle_checker::Examination { report, skipped, .. })) => {
-                let lines: Vec<_> =
-                    skipped.lines().map(|it| format!("not checked: {it}")).collect();
+            Ok((_, mettle_checker::Examination { report, .. })) => {
+                let lines: Vec<_> = checked
+                    .not_checked()
+                    .iter()
+                    .map(|line| format!("not checked: {line}"))
+                    .collect();
                 self.skipped
                     .extend((!lines.is_empty()).then(|| (checked.file.clone(), lines.join("\n"))));
                 self.cases
@@ -53,7 +57,10 @@ impl Junit {
     pub(crate) fn document(&self) -> String {
         let suite = Suite { name: "mettle-check".to_owned(), cases: self.cases.clone() };
         let output = |case: &Case| {
-            self.skipped.get(&case.class).filter(|_| case.name == LINEARIZABILITY).cloned()
+            self.skipped
+                .get(&case.class)
+                .filter(|_| [LINEARIZABILITY, ISOLATION, CONSISTENCY].contains(&case.name.as_str()))
+                .cloned()
         };
         junit::document_with_output("mettle-check", &Build::current().long(), &[suite], &output)
     }

@@ -40,6 +40,10 @@ pub(crate) fn run() -> ExitCode {
             return if error.use_stderr() { Exit::BadInput } else { Exit::Legal }.code();
         }
     };
+    if let Some(problem) = args.misfit() {
+        print_error(&format!("{problem}; see --help"));
+        return Exit::BadInput.code();
+    }
     if args.follow {
         return follow::follow(&args).code();
     }

@@ -43,8 +43,11 @@ pub(crate) fn page(judged: &Checked) -> Vec<(Style, String)> {
     ];
     // Nothing that was left out can undo a violation.
     if !matches!(report.verdict, Verdict::Broken(_)) {
-        parts
-            .extend(skipped.lines().map(|line| (Style::new(), format!("  not checked: {line}\n"))));
+        let tolerated = judged.workload().map(|verdict| verdict.tolerated.to_string());
+        let tolerated = tolerated.filter(|line| !line.is_empty());
+        parts.extend(tolerated.map(|line| (Style::new(), format!("  allowed: {line}\n"))));
+        let not_checked = judged.not_checked().into_iter();
+        parts.extend(not_checked.map(|line| (Style::new(), format!("  not checked: {line}\n"))));
         let excuses = mettle_excuses::listed(skipped.excuses());
         parts.extend(excuses.map(|line| (Style::new(), format!("  excused: {line}\n"))));
     }
@@ -61,7 +64,7 @@ fn finding(recording: &Recording, report: &Report) -> String {
         Verdict::Unknown(doubt) => Some((doubt.checker, None, &doubt.reason, &doubt.evidence)),
     };
     if let Some((checker, revision, reason, evidence)) = told {
-        for line in folded(reason, WIDTH) {
+        for line in reason.split('\n').flat_map(|line| folded(line, WIDTH)) {
             let _ = writeln!(page, "  {line}");
         }
         let at = revision.map_or_else(String::new, |revision| format!(", revision {revision}"));

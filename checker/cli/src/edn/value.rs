@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use serde_json::Value;
+
 /// An EDN value.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Edn {
@@ -26,6 +28,23 @@ impl Edn {
         match self {
             Edn::List(list) if list.len() == 2 => Some((&list[0], &list[1])),
             _ => None,
+        }
+    }
+
+    /// Converts to JSON. Keywords, other tokens and the keys of a map become strings.
+    pub(crate) fn into_json(self) -> Value {
+        match self {
+            Edn::Nil => Value::Null,
+            Edn::Number(number) => number.into(),
+            Edn::Text(text) | Edn::Keyword(text) | Edn::Symbol(text) => text.into_string().into(),
+            Edn::List(all) | Edn::Set(all) => all.into_iter().map(Edn::into_json).collect(),
+            Edn::Map(entries) => {
+                let entry = |(key, value): (Edn, Edn)| match key.into_json() {
+                    Value::String(key) => (key, value.into_json()),
+                    key => (key.to_string(), value.into_json()),
+                };
+                entries.into_iter().map(entry).collect()
+            }
         }
     }
 

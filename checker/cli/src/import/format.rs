@@ -3,6 +3,7 @@
 use std::fmt;
 
 use mettle_checker::history::{Limits, ReadError};
+use mettle_workloads::Model;
 
 use super::source::Stream;
 use super::{FORMATS, NO_HISTORY, Recording, bad};
@@ -73,6 +74,8 @@ pub(super) struct Opened<'a> {
 
 /// Estimated bytes of memory needed per input byte, for formats that are loaded entirely into memory.
 const TEXT_WEIGHT: u64 = 24;
+/// Transactions are stored as they are parsed, and need this many times less.
+const COMPACT_FACTOR: u64 = 3;
 
 /// Returns the maximum input size in bytes for formats that are loaded entirely into memory.
 pub(super) fn text_limit(limits: Limits) -> u64 {
@@ -82,7 +85,11 @@ pub(super) fn text_limit(limits: Limits) -> u64 {
 impl Opened<'_> {
     /// Reads the entire stream, stripping a byte order mark and converting all line endings to LF.
     pub(super) fn bytes(self) -> Result<Vec<u8>, ReadError> {
-        let mut bytes = self.stream.bytes(self.name, text_limit(self.limits))?;
+        let is_compact = self.settings.workload().is_some_and(Model::is_transactional);
+        let limit = text_limit(self.limits);
+        let limit =
+            if is_compact { self.limits.total_bytes.min(limit * COMPACT_FACTOR) } else { limit };
+        let mut bytes = self.stream.bytes(self.name, limit)?;
         if bytes.starts_with("\u{feff}".as_bytes()) {
             bytes.drain(..3);
         }

@@ -3,9 +3,9 @@
 use mettle_checker::history::ReadError;
 
 use super::format::{About, Head, Importer, Opened};
-use super::{Recording, bad};
+use super::{Recording, bad, refused};
 use crate::edn::{Edn, Parser};
-use crate::log::{Event, Kind};
+use crate::log::{Event, Kind, workload};
 
 pub(super) struct Knossos;
 
@@ -28,8 +28,16 @@ impl Importer for Knossos {
 
     fn read(&self, from: Opened<'_>) -> Result<Recording, ReadError> {
         let (name, settings) = (from.name, from.settings);
-        let events = events(name, &from.text()?)?;
-        Recording::of_events(name, &events, settings)
+        let text = from.text()?;
+        let Some(mut reader) = workload::Reader::new(settings) else {
+            return Recording::of_events(name, &events(name, &text)?, settings);
+        };
+        // Elle's histories may omit `:f`.
+        let function = reader.is_transactional().then_some("txn");
+        each_event(name, &text, function, |event| {
+            reader.push(event).map_err(|refusal| refused(name, refusal))
+        })?;
+        Recording::of_workload(name, reader)
     }
 
     fn files(&self) -> &'static [&'static str] {
@@ -44,11 +52,26 @@ fn is_json(text: &str) -> bool {
     field.is_some_and(|(_, rest)| rest.trim_start().starts_with(':'))
 }
 
-/// Parses the operations in `text`, which are either top-level forms or the elements of one vector or list.
 pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
+    let mut events = Vec::new();
+    each_event(file, text, None, |event| {
+        events.push(event);
+        Ok(())
+    })?;
+    Ok(if is_json(text) { Event::numbered(events) } else { events })
+}
+
+/// Parses the operations in `text`, which are either top-level forms or the elements of one vector or list. `function`
+/// is the default of `:f`.
+fn each_event(
+    file: &str,
+    text: &str,
+    function: Option<&str>,
+    mut consume: impl FnMut(Event) -> Result<(), ReadError>,
+) -> Result<(), ReadError> {
     let mut parser = Parser::new(text);
     parser.is_json = is_json(text);
-    let mut events = Vec::new();
+    let mut has_events = false;
     let mut closes: Option<char> = None;
     loop {
         let skipped = parser.skip();
@@ -59,10 +82,9 @@ pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
         skipped.map_err(&wrong)?;
         match parser.peek() {
             None if closes.is_some() => return Err(wrong("the vector is not closed".to_owned())),
-            None if parser.is_json => return Ok(Event::numbered(events)),
-            None => return Ok(events),
+            None => return Ok(()),
             Some(open @ ('[' | '(')) if closes.is_none() && parser.holds_others() => {
-                if !events.is_empty() {
+                if has_events {
                     return Err(wrong(
                         "a list of operations follows earlier operations".to_owned(),
                     ));
@@ -76,7 +98,10 @@ pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
             }
             Some('{' | '[') => {
                 let operation = parser.form().map_err(&wrong)?;
-                events.push(event(operation, line).map_err(|cause| wrong(cause.to_owned()))?);
+                consume(
+                    event(operation, line, function).map_err(|cause| wrong(cause.to_owned()))?,
+                )?;
+                has_events = true;
             }
             Some(other) => {
                 return Err(wrong(format!("unexpected {other:?} at the start of an operation")));
@@ -86,9 +111,10 @@ pub(super) fn events(file: &str, text: &str) -> Result<Vec<Event>, ReadError> {
 }
 
 /// Converts an operation, which is either a map or a vector `[process type f value]`.
-fn event(operation: Edn, line: u64) -> Result<Event, &'static str> {
-    const NAMES: [&str; 7] = ["process", "type", "f", "value", "error", "key", "time"];
-    let mut fields: [Edn; 7] = Default::default();
+fn event(operation: Edn, line: u64, function: Option<&str>) -> Result<Event, &'static str> {
+    const NAMES: [&str; 9] =
+        ["process", "type", "f", "value", "error", "key", "time", "commit", "final"];
+    let mut fields: [Edn; 9] = Default::default();
     match operation {
         Edn::Map(map) => {
             for (name, content) in map {
@@ -101,17 +127,20 @@ fn event(operation: Edn, line: u64) -> Result<Event, &'static str> {
         Edn::List(list) => fields.iter_mut().zip(list).take(5).for_each(|(to, it)| *to = it),
         _ => {}
     }
-    let [process, kind, name, value, error, key, time] = fields;
+    let [process, kind, name, value, error, key, time, commit, is_final] = fields;
     if process == Edn::Nil {
         return Err(":process is missing");
     }
     let kind = Kind::of(&kind)?;
     let name = match name {
         Edn::Keyword(word) | Edn::Text(word) => word,
+        Edn::Nil if let Some(function) = function => function.into(),
         Edn::Nil if kind != Kind::Info => return Err(":f is missing"),
         other => other.to_string().into(),
     };
     let error = (error != Edn::Nil).then(|| error.to_string());
-    let event = Event::new(line, process, kind, name, value).with_key(key).with_time(&time);
+    let mut event = Event::new(line, process, kind, name, value).with_key(key).with_time(&time);
+    event.commit = if let Edn::Number(position) = commit { Some(position) } else { None };
+    event.is_final = matches!(&is_final, Edn::Symbol(word) if &**word == "true");
     Ok(event.with_error(error.as_deref()))
 }

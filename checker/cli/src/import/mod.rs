@@ -18,7 +18,7 @@ pub use format::{About, Format};
 pub use read::{open, open_from, open_with_context, read, read_from};
 
 pub use crate::log::Logged;
-use crate::log::{Event, Log, Operations, Settings};
+use crate::log::{Event, Log, Operations, Refusal, Settings, workload};
 use format::Importer;
 use mettle_checker::history::{History, ReadError};
 use mettle_search::append::AppendOp;
@@ -37,6 +37,7 @@ const FORMATS: [&dyn Importer; 6] = [
 /// A parsed history, ready to be checked.
 #[derive(Debug)]
 #[non_exhaustive]
+#[expect(clippy::large_enum_variant, reason = "there is one for each file")]
 pub enum Recording {
     /// A history of etcd operations and watches.
     Etcd {
@@ -51,23 +52,27 @@ pub enum Recording {
 
 impl Recording {
     fn of_events(file: &str, events: &[Event], settings: &Settings) -> Result<Self, ReadError> {
-        if events.is_empty() {
-            return Err(bad(
-                file,
-                None,
-                "contains no operations",
-                "check that the format is correct (--format)",
-            ));
+        if let Some(mut reader) = workload::Reader::new(settings) {
+            let pushed = events.iter().try_for_each(|event| reader.push(event.clone()));
+            pushed.map_err(|refusal| refused(file, refusal))?;
+            return Recording::of_workload(file, reader);
         }
-        let log = Log::new(events, settings);
-        log.map(Recording::Log).map_err(|it| bad(file, Some(it.line), it.cause, &it.remedy))
+        if events.is_empty() {
+            return Err(no_operations(file));
+        }
+        Log::new(events, settings).map(Recording::Log).map_err(|refusal| refused(file, refusal))
+    }
+
+    fn of_workload(file: &str, reader: workload::Reader) -> Result<Self, ReadError> {
+        let log = reader.finish().map_err(|refusal| refused(file, refusal))?;
+        if log.len() == 0 { Err(no_operations(file)) } else { Ok(Recording::Log(log)) }
     }
 
     /// Returns the number of records or operations.
     pub fn len(&self) -> usize {
         match self {
             Recording::Etcd { history, .. } => history.records.len(),
-            Recording::Log(log) => log.rows().len(),
+            Recording::Log(log) => log.len(),
         }
     }
 
@@ -146,4 +151,12 @@ pub(crate) fn bad(
     remedy: &str,
 ) -> ReadError {
     ReadError { file: file.to_owned(), line, cause: cause.into(), remedy: remedy.to_owned() }
+}
+
+fn refused(file: &str, Refusal { line, cause, remedy }: Refusal) -> ReadError {
+    bad(file, Some(line), cause, &remedy)
+}
+
+fn no_operations(file: &str) -> ReadError {
+    bad(file, None, "contains no operations", "check that the format is correct (--format)")
 }

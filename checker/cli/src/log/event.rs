@@ -20,11 +20,26 @@ pub(crate) struct Event {
     pub(super) time: Option<u64>,
     /// Whether the entry reports an error other than a failed comparison.
     pub(super) has_other_error: bool,
+    /// `:commit`, a transaction's position in the database's order of commits.
+    pub(crate) commit: Option<i64>,
+    /// `:final`, which marks the reads after the recovery.
+    pub(crate) is_final: bool,
 }
 
 impl Event {
     pub(crate) fn new(line: u64, process: Edn, kind: Kind, name: Box<str>, value: Edn) -> Event {
-        Event { line, process, kind, name, value, key: None, time: None, has_other_error: false }
+        Event {
+            line,
+            process,
+            kind,
+            name,
+            value,
+            key: None,
+            time: None,
+            has_other_error: false,
+            commit: None,
+            is_final: false,
+        }
     }
 
     /// Numbers the events by position if some share a line, because evidence identifies them by that number.

@@ -2,6 +2,7 @@
 //!
 //! `pairs` joins each invocation with its completion and extracts the key. Each model has a module that converts the
 //! pairs to its operations and classifies violations. `search` checks one key, and `keys` all of them.
+//! `workload` reads the models that need no search.
 
 mod event;
 pub(crate) mod keys;
@@ -18,6 +19,9 @@ mod times;
 mod unread;
 mod values;
 mod versioned;
+pub(crate) mod workload;
+
+use std::sync::OnceLock;
 
 use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
@@ -29,7 +33,8 @@ use mettle_search::register::{Register, RegisterOp};
 pub(crate) use event::{Event, Kind};
 use keys::by_key;
 pub use nemesis::Nemesis;
-use pairs::{Pair, Paired, Refusal};
+pub(crate) use pairs::Refusal;
+use pairs::{Pair, Paired};
 use search::searched;
 pub use settings::{Fail, Initial, Model, Settings};
 use values::Values;
@@ -59,6 +64,7 @@ pub(crate) enum Operations {
     Strings(Keyed<AppendOp>),
     Set(Keyed<set::SetOp>),
     Queue(Keyed<queue::QueueOp>),
+    Workload(Box<workload::Workload>),
 }
 
 impl Operations {
@@ -69,6 +75,7 @@ impl Operations {
             Operations::Strings(all) => unread::writes(all),
             Operations::Set(all) => unread::writes(all),
             Operations::Queue(all) => unread::enqueues(all),
+            Operations::Workload(_) => 0,
         }
     }
 }
@@ -88,8 +95,8 @@ pub struct Log {
     pub(crate) is_keyed: bool,
     /// The time of each position in the log, if its entries have times (ns).
     pub(crate) times: Option<Vec<u64>>,
-    /// The display rows of all operations, including failed ones, in call order.
-    rows: Vec<Row>,
+    /// The display rows of all operations, including failed ones, in call order. Those of transactions are made on demand.
+    rows: OnceLock<Vec<Row>>,
     /// The register's values, for suggesting `--initial`. `None` if that option was given or does not apply.
     may_start_otherwise: Option<Values>,
 }
@@ -111,6 +118,7 @@ impl Log {
             Model::Mutex => Operations::Register(mutex::convert(&pairs), Some(mutex::FREE)),
             Model::Set => Operations::Set(set::convert(&pairs, &mut values)?),
             Model::Queue => Operations::Queue(queue::convert(&pairs, &mut values)?),
+            _ => unreachable!("a workload has its own reader"),
         };
         let is_register = matches!(operations, Operations::Register(..)) && model != Model::Mutex;
         if settings.initial.is_some() && !is_register {
@@ -131,17 +139,21 @@ impl Log {
             operations,
             is_keyed,
             times: times::of(events),
-            rows: pairs.iter().map(Pair::row).collect(),
+            rows: pairs.iter().map(Pair::row).collect::<Vec<_>>().into(),
             may_start_otherwise: (is_register && settings.initial.is_none()).then_some(values),
         })
     }
 
     /// Returns the display rows of all operations, in call order.
     pub fn rows(&self) -> &[Row] {
-        &self.rows
+        self.rows.get_or_init(|| self.workload().map(workload::Workload::rows).unwrap_or_default())
     }
 
-    /// Checks that the operations on each key are linearizable.
+    pub(crate) fn len(&self) -> usize {
+        self.workload().map_or_else(|| self.rows().len(), workload::Workload::len)
+    }
+
+    /// Checks that the operations on each key are linearizable, or applies the rules of a workload.
     pub fn check(&self, options: &Options) -> Report {
         let (mut verdict, steps) = match &self.operations {
             Operations::Register(all, initial) => self.check_register(all, *initial, options),
@@ -151,11 +163,13 @@ impl Log {
             Operations::Strings(all) => self.each_key(all, options, searched(Append)),
             Operations::Set(all) => self.each_key(all, options, set::check),
             Operations::Queue(all) => self.each_key(all, options, searched(queue::Queue)),
+            Operations::Workload(workload) => return workload.report(),
         };
         if let Verdict::Broken(violation) = &mut verdict {
             violation.reason.extend(self.initial_value_hint(&violation.evidence, options));
         }
-        let count = |outcome| self.rows.iter().filter(|row| row.outcome == outcome).count() as u64;
+        let count =
+            |outcome| self.rows().iter().filter(|row| row.outcome == outcome).count() as u64;
         let [ok, fail, unknown] = [Outcome::Ok, Outcome::Fail, Outcome::Unknown].map(count);
         search::report(verdict, Figures { ok, fail, unknown, steps, ..Figures::default() })
     }
@@ -179,7 +193,7 @@ impl Log {
         check: impl search::CheckKey<Op>,
     ) -> (Verdict, u64) {
         let row = |_: &str, logged: &Logged<Op>| {
-            self.rows[self.rows.partition_point(|row| row.call < logged.call.call)].clone()
+            self.rows()[self.rows().partition_point(|row| row.call < logged.call.call)].clone()
         };
         by_key(all.iter().map(|(key, logged)| (&key[..], logged)), options, row, check)
     }

@@ -14,7 +14,7 @@ use crate::edn::Edn;
 /// Maximum number of characters shown of a value or a key.
 pub(super) const SHOWN: usize = 60;
 /// The first id assigned to processes with non-numeric names.
-const FIRST_NAMED_PROCESS: u64 = 1_000_000;
+pub(super) const FIRST_NAMED_PROCESS: u64 = 1_000_000;
 
 /// Why a log cannot be checked.
 #[derive(Debug)]
@@ -24,7 +24,7 @@ pub(crate) struct Refusal {
     pub(crate) remedy: String,
 }
 
-fn refusal(event: &Event, cause: &str, remedy: &str) -> Refusal {
+pub(super) fn refusal(event: &Event, cause: &str, remedy: &str) -> Refusal {
     Refusal { line: event.line, cause: cause.to_owned(), remedy: remedy.to_owned() }
 }
 
@@ -59,8 +59,12 @@ pub(super) fn pair(events: &[Event]) -> Result<Paired<'_>, Refusal> {
         let wrong = |cause| Err(refusal(event, cause, "a process is sequential"));
         match (event.kind, open.remove(&event.process)) {
             (Kind::Invoke, _) if &*event.name == "txn" => {
-                let cause = "transactions (:f :txn) are not supported";
-                return Err(refusal(event, cause, "check this history with Elle"));
+                let cause = "transactions (:f :txn) need a model";
+                return Err(refusal(
+                    event,
+                    cause,
+                    "pass --model list-append or --model rw-register",
+                ));
             }
             (Kind::Invoke, None) => {
                 let next = FIRST_NAMED_PROCESS + named.len() as u64;

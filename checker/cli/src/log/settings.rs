@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use clap::ValueEnum;
+use mettle_workloads::Model as Workload;
 
 use super::pairs::{Pair, Refusal};
 use crate::edn::{self, Edn};
@@ -18,7 +19,7 @@ pub struct Settings {
     pub fail: Fail,
 }
 
-/// A sequential model.
+/// What the operations of a log mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 #[non_exhaustive]
 pub enum Model {
@@ -34,6 +35,26 @@ pub enum Model {
     Mutex,
     /// First in, first out: :enqueue, :dequeue and :drain
     Queue,
+    /// Transactions of :append and :r steps
+    ListAppend,
+    /// Transactions of :w and :r steps
+    RwRegister,
+    /// :add and :read, with a list of the lost and stale elements
+    SetFull,
+    /// :append and :read of one list
+    Log,
+    /// :write and :read of unique values, with a list of the lost and stale ones
+    Map,
+    /// :add and :read of a number
+    Counter,
+    /// :transfer, and :read of all accounts
+    Bank,
+    /// :enqueue, :dequeue and :drain, in any order
+    TotalQueue,
+    /// :acquire, which returns a fencing token, and :release
+    FencedLock,
+    /// :send and :poll of logs with offsets
+    Kafka,
 }
 
 impl Model {
@@ -50,7 +71,34 @@ impl Model {
             Model::Set => &["add", "read", "final-read"],
             Model::Mutex => &["acquire", "release"],
             Model::Queue => &["enqueue", "dequeue", "drain"],
+            Model::Bank => &["transfer"],
+            Model::Kafka => &["send", "poll", "assign", "subscribe"],
+            // Only a function that suggests its model matters here.
+            _ => &[],
         }
+    }
+
+    /// Returns the workload, unless the model is checked by a search for an order.
+    #[doc(hidden)]
+    pub fn workload(self) -> Option<Workload> {
+        Some(match self {
+            Model::Register
+            | Model::CasRegister
+            | Model::Kv
+            | Model::Set
+            | Model::Mutex
+            | Model::Queue => return None,
+            Model::ListAppend => Workload::ListAppend,
+            Model::RwRegister => Workload::RwRegister,
+            Model::SetFull => Workload::Set,
+            Model::Log => Workload::Log,
+            Model::Map => Workload::Map,
+            Model::Counter => Workload::Counter,
+            Model::Bank => Workload::Bank,
+            Model::TotalQueue => Workload::Queue,
+            Model::FencedLock => Workload::Lock,
+            Model::Kafka => Workload::Kafka,
+        })
     }
 }
 
@@ -80,6 +128,10 @@ impl FromStr for Initial {
 }
 
 impl Settings {
+    pub(crate) fn workload(&self) -> Option<Workload> {
+        self.model?.workload()
+    }
+
     /// Returns the requested or default model. Fails if the log has an operation that the model does not support.
     pub(super) fn model_of(&self, pairs: &[Pair<'_>]) -> Result<Model, Refusal> {
         let is_kv =

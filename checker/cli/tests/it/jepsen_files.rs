@@ -90,7 +90,7 @@ fn every_run_in_a_store_is_checked_once() {
 fn unsupported_input_is_rejected_with_its_cause() {
     let two = format!("{0}INFO [main] jepsen.core: Running test\n{0}", log("jepsen.print"));
     for (text, words) in [
-        (sequential("txn [[:append 1 2]]"), "transactions (:f :txn) are not supported"),
+        (sequential("txn [[:append 1 2]]"), "transactions (:f :txn) need a model"),
         (
             sequential("enqueue 1"),
             "`:enqueue 1` is not an operation of the model cas-register; pass --model queue",

@@ -15,7 +15,7 @@ use crate::scene::Scene;
 const FRAME: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
 /// The scripts, in the order in which they run.
-const SCRIPTS: [&str; 14] = [
+const SCRIPTS: [&str; 15] = [
     include_str!("model.js"),
     include_str!("annotations.js"),
     include_str!("axis.js"),
@@ -25,6 +25,7 @@ const SCRIPTS: [&str; 14] = [
     include_str!("draw.js"),
     include_str!("mark.js"),
     include_str!("panel.js"),
+    include_str!("cycle.js"),
     include_str!("why.js"),
     include_str!("tabs.js"),
     include_str!("log.js"),

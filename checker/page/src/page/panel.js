@@ -38,6 +38,7 @@ function copied(button, text) {
 function fillNotes() {
   const line = (name, className = "") => (words) => make("p", { className }, make("b", { textContent: name }), make("span", {}, words));
   el("notes").append(...run.checked.map(([name, words]) => line(name, "checked")(words)), ...run.not_checked.map(line("not checked")));
+  if (run.allowed) el("notes").append(line("allowed")(run.allowed));
   if (run.excused) el("notes").append(line("excused")(run.excused));
   const open = run.notes.some((note) => note.startsWith("profile: "));
   const folded = [...run.also_not_checked.map(line("not checked")), ...run.notes.map(line("note"))];
@@ -78,8 +79,10 @@ function findingCard(finding, mark) {
     copy.addEventListener("click", () => copied(copy, story()));
     head.append(copy);
   }
+  const hasCycle = finding.checker === "isolation" && run.cycle?.length > 0;
   const card = make("div", { className: "finding " + finding.verdict }, head,
-    make("p", { className: "reason", textContent: finding.reason }));
+    make("p", { className: "reason", textContent: hasCycle ? finding.reason.split("\n")[0] : finding.reason }));
+  if (hasCycle) card.append(cycleFigure(run.cycle));
   // The exit is noticed within a microsecond after its stack is complete.
   const stack = stacks.find((note) => note.from_ns <= finding.at_ns && finding.at_ns <= note.from_ns + 1000);
   if (stack) card.append(make("pre", { className: "stack", tabIndex: 0, textContent: stack.text }));
