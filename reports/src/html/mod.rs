@@ -87,6 +87,12 @@ pub struct Details {
     pub focus_ns: Option<Range<u64>>,
     /// The command that exports a crashed disk.
     pub export: Option<String>,
+    /// The edges of a cycle of transactions.
+    #[doc(hidden)]
+    pub cycle: serde_json::Value,
+    /// What the system's weaker promises have allowed.
+    #[doc(hidden)]
+    pub allowed: String,
 }
 
 /// Like [`page_of_rows`], with further details.
@@ -102,6 +108,8 @@ pub fn detailed_page_of_rows(
     page.run["annotations"] = serde_json::json!(details.annotations);
     page.run["focus_ns"] = serde_json::json!(details.focus_ns);
     page.run["commands"]["export"] = serde_json::json!(details.export);
+    page.run["cycle"] = details.cycle.clone();
+    page.run["allowed"] = serde_json::json!(details.allowed);
     page.scene = Scene::new(rows, data::stage(plan, verdict, timeline));
     page.scene.members = u64::from(plan.members);
     if let Some(checker) = &verdict.checker {

@@ -17,6 +17,15 @@ impl Section<'_> {
         }
     }
 
+    /// Returns the list under `key` as JSON.
+    pub(crate) fn json_list(&self, key: &str) -> Result<Vec<Json>, LoadError> {
+        let Some(found) = self.find(key) else { return Ok(Vec::new()) };
+        match self.as_json(key, found)? {
+            Json::Array(items) => Ok(items),
+            _ => Err(self.wrong_type(key, found, "a list")),
+        }
+    }
+
     fn as_json(&self, key: &str, found: &Spanned<DeValue<'_>>) -> Result<Json, LoadError> {
         match found.get_ref() {
             DeValue::String(text) => Ok(Json::String(text.to_string())),

@@ -1,5 +1,6 @@
 //! System files: scenarios that also say which programs run. `docs/any-program.md` describes their keys.
 
+mod clients;
 mod program;
 
 use std::cell::RefCell;
@@ -10,6 +11,7 @@ use crate::error::LoadError;
 use crate::reader::{Layers, Section, Source, TOP_LEVEL};
 use crate::scenario::check_top_level;
 use crate::time::SECOND;
+pub use clients::{Clients, Generator};
 use program::MACHINE_KEYS;
 pub use program::Program;
 
@@ -90,20 +92,6 @@ pub struct Readiness {
     pub line: Option<String>,
     /// This succeeds on another host.
     pub program: Option<Program>,
-}
-
-/// The programs that perform a model's operations.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Clients {
-    /// Their number.
-    pub count: u16,
-    /// `map`, `register` or `log`.
-    pub model: &'static str,
-    /// The role whose nodes they connect to, if not all.
-    pub role: Option<String>,
-    /// What they run.
-    pub program: Program,
 }
 
 /// A program that passes by its exit code.
@@ -188,8 +176,9 @@ impl SystemFile {
                 .remedy("add one, with a `command`")
                 .into());
         }
-        let clients =
-            root.section("clients", "[clients]")?.map(|it| clients(&it, &program, &roles));
+        let clients = root
+            .section("clients", "[clients]")?
+            .map(|table| Clients::read(&table, &program, &roles, context));
         let scripts = root.sections("script")?.into_iter().map(|it| script(&it, &program));
         let has_own_faults = root.has("swarm") || root.has("fault");
         Ok(SystemFile {
@@ -263,10 +252,7 @@ fn role(
                 .then(|| ready.required("line"))
                 .transpose()?
                 .map(|it| context.fill(&it)),
-            program: ready
-                .has("command")
-                .then(|| program.clone().with_command(&ready, context))
-                .transpose()?,
+            program: program.sibling("command", &ready, context)?,
         })
     });
     Ok(Role {
@@ -274,27 +260,6 @@ fn role(
         nodes: table.number("nodes", 1..=128)?.unwrap_or(1) as u32,
         joins_after_ns: table.time("joins_after")?.unwrap_or(0),
         ready: ready.transpose()?,
-        program,
-    })
-}
-
-fn clients(
-    table: &Section<'_>,
-    program: ReadProgram<'_>,
-    roles: &[Role],
-) -> Result<Clients, LoadError> {
-    let (program, role) = (program(table, &["count", "model", "role"])?, table.string("role")?);
-    let initial = roles.iter().filter(|it| it.joins_after_ns == 0);
-    let names: Vec<&str> = initial.map(|it| it.name.as_str()).collect();
-    if let Some(unknown) = role.as_ref().filter(|it| !names.contains(&it.value)) {
-        return Err(table.unknown_word("initial role", unknown, &names));
-    }
-    Ok(Clients {
-        count: table.number("count", 1..=99)?.unwrap_or(2) as u16,
-        model: table
-            .word("model", &["map", "register", "log"].map(|it| (it, it)))?
-            .unwrap_or("map"),
-        role: role.map(|it| it.value.to_owned()),
         program,
     })
 }
@@ -307,17 +272,18 @@ fn script(table: &Section<'_>, program: ReadProgram<'_>) -> Result<Script, LoadE
             .complain("phase", "`phase` is missing in [[script]]")
             .remedy("add \"setup\", \"traffic\" or \"final\"")
     };
-    let place = table.complain("command", "");
     Ok(Script {
         phase: phase.ok_or_else(missing)?,
         name: if table.has("name") { table.required("name")? } else { program.command[0].clone() },
-        place: format!(
-            "{}:{}",
-            Path::new(&place.file).file_name().unwrap_or_default().display(),
-            place.line
-        ),
+        place: place(table),
         program,
     })
+}
+
+/// Returns the file and the line of a table's command.
+fn place(table: &Section<'_>) -> String {
+    let place = table.complain("command", "");
+    format!("{}:{}", Path::new(&place.file).file_name().unwrap_or_default().display(), place.line)
 }
 
 fn allowed(root: &Section<'_>) -> Result<Vec<String>, LoadError> {

@@ -79,15 +79,34 @@ impl Program {
 
     /// Sets the `command` of a table. A word that names a file beside the system file gets a mount.
     pub(super) fn with_command(
-        mut self,
+        self,
         table: &Section<'_>,
         context: &Context,
     ) -> Result<Program, LoadError> {
-        let words = table.strings("command")?.unwrap_or_default();
+        self.with_command_under("command", table, context)
+    }
+
+    /// Returns the same machine with the command under another key, if the table has that.
+    pub(super) fn sibling(
+        &self,
+        key: &str,
+        table: &Section<'_>,
+        context: &Context,
+    ) -> Result<Option<Program>, LoadError> {
+        table.has(key).then(|| self.clone().with_command_under(key, table, context)).transpose()
+    }
+
+    fn with_command_under(
+        mut self,
+        key: &str,
+        table: &Section<'_>,
+        context: &Context,
+    ) -> Result<Program, LoadError> {
+        let words = table.strings(key)?.unwrap_or_default();
         let Some(program) = words.first().filter(|it| !it.value.is_empty()) else {
-            let remedy = "write `command = [\"PROGRAM\", \"ARGUMENT\", …]`";
+            let remedy = format!("write `{key} = [\"PROGRAM\", \"ARGUMENT\", …]`");
             return Err(table
-                .complain("command", "`command` names no program")
+                .complain(key, format!("`{key}` names no program"))
                 .remedy(remedy)
                 .into());
         };

@@ -5,6 +5,7 @@ use std::any::Any;
 use mettle_checker::display::row::Row;
 use mettle_checker::display::{cut, who};
 use mettle_checker::history::{Op, Outcome};
+use mettle_world::member::Member;
 use serde_json::Value;
 
 use crate::Answer;
@@ -16,6 +17,8 @@ pub(crate) const TEXT_CHARS: usize = 200;
 pub(crate) struct Reply {
     pub(crate) value: Box<dyn Any + Send>,
     pub(crate) text: String,
+    /// The result, if a program has printed it.
+    pub(crate) printed: Option<Value>,
 }
 
 /// The value of a reply that its model cannot even represent, such as a negative number.
@@ -26,12 +29,23 @@ pub(crate) struct Impossible {
 
 impl Reply {
     pub(crate) fn new(reply: impl std::fmt::Debug + Send + 'static) -> Reply {
-        Reply { text: text(&reply), value: Box::new(reply) }
+        Reply { text: text(&reply), value: Box::new(reply), printed: None }
     }
 }
 
 pub(crate) fn text(value: &impl std::fmt::Debug) -> String {
     cut(&format!("{value:?}"), TEXT_CHARS)
+}
+
+/// Splits `{"verb": argument}` or `"verb"`. The verb of any other value is empty.
+pub(crate) fn verb_and_argument(op: &Value) -> (&str, &Value) {
+    match op {
+        Value::String(verb) => (verb, &Value::Null),
+        Value::Object(fields) if fields.len() == 1 => {
+            fields.iter().next().map_or(("", op), |(verb, argument)| (verb, argument))
+        }
+        _ => ("", op),
+    }
 }
 
 /// Shortens an error of the system for a finding.
@@ -57,9 +71,31 @@ pub(crate) struct Record {
     /// `None` if the outcome is unknown.
     pub(crate) returned: Option<Moment>,
     pub(crate) answer: Answer<Reply>,
+    /// When the client gave up on an unknown outcome, if it did.
+    pub(crate) abandoned: Option<Moment>,
+    /// The first node in the list of its client's connection.
+    pub(crate) node: Option<Member>,
+    /// Why it did not happen, if the client has given a reason.
+    pub(crate) refusal: Option<String>,
+    pub(crate) is_final: bool,
 }
 
 impl Record {
+    /// Returns the record of a call that has no answer yet.
+    pub(crate) fn new(process: u64, op: Value, call: Moment) -> Record {
+        Record {
+            process,
+            op,
+            call,
+            returned: None,
+            answer: Answer::unknown("no reply"),
+            abandoned: None,
+            node: None,
+            refusal: None,
+            is_final: false,
+        }
+    }
+
     pub(crate) fn outcome(&self) -> Outcome {
         match self.answer {
             Answer::Ok(_) => Outcome::Ok,
@@ -72,7 +108,10 @@ impl Record {
     pub(crate) fn row(&self, id: usize, ask: String, is_write: bool) -> Row {
         let say = match &self.answer {
             Answer::Ok(reply) => reply.text.clone(),
-            Answer::DidNotHappen => "did not happen".to_owned(),
+            Answer::DidNotHappen => match &self.refusal {
+                Some(reason) => cut(&format!("did not happen: {reason}"), TEXT_CHARS),
+                None => "did not happen".to_owned(),
+            },
             Answer::Unknown(error) => cut(error, TEXT_CHARS),
         };
         Row {

@@ -9,16 +9,15 @@ use mettle_scenarios::Plan;
 use mettle_sweep::Requests;
 use mettle_sweep::known::{self, Known, Match, Run, Server};
 
-use crate::check::LINEARIZABILITY;
+use crate::check::OF_HISTORY;
 use crate::rules::{
     CONVERGE, GRACEFUL_STOP, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS, Rules, SETUP,
 };
 
 fn parse(text: &str) -> Result<Known, String> {
     Known::parse(text, |check| {
-        let built_in =
-            [LINEARIZABILITY, NO_PANIC, NO_ERROR, NO_EXIT, NO_HANG, CONVERGE, GRACEFUL_STOP, SETUP];
-        built_in.contains(&check) || OWN_CHECKS.contains(&check)
+        let built_in = [NO_PANIC, NO_ERROR, NO_EXIT, NO_HANG, CONVERGE, GRACEFUL_STOP, SETUP];
+        built_in.contains(&check) || OF_HISTORY.contains(&check) || OWN_CHECKS.contains(&check)
     })
 }
 
@@ -76,8 +75,8 @@ pub(crate) fn settle(rules: &Rules, plan: &Plan, events: Events<'_>, verdict: &m
     let last = with_facts(plan, events, |run| list.take(run, &mut verdict.findings, earlier));
     let all = [earlier, &last].concat();
     with_facts(plan, events, |run| list.explain_limits(run, &mut verdict.findings, &all));
-    // The search of a partition ends at its first violation.
-    let of_history = earlier.iter().filter(|it| it.finding.checker == LINEARIZABILITY);
+    // The check of a history or a partition ends at its first violation.
+    let of_history = earlier.iter().filter(|it| OF_HISTORY.contains(&&*it.finding.checker));
     let stopped: Vec<&str> =
         last.iter().chain(of_history).map(|it| it.finding.checker.as_str()).collect();
     list.settle(&Server::Other, &all, &stopped, verdict);

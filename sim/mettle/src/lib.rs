@@ -47,7 +47,8 @@
 //! With [`Sim::isolated`], each node is a process with its own statics. [`Sim::commands`] runs executables in any
 //! language, and the command `mettle` does so without any Rust.
 //!
-//! A system without a linearizable model has [scripts](Sim::script), [invariants](Sim::invariant) and
+//! The [`models`] also have transactions, sets, counters, banks, queues, locks and logs with offsets, and a
+//! [`CustomModel`] brings its own check. A system without a model has [scripts](Sim::script), [invariants](Sim::invariant) and
 //! [final checks](Sim::final_check) instead. Its own code may use [`always!`], [`sometimes!`], [`probe!`] and
 //! [`buggify!`], from the crate `mettle-probes`.
 //!
@@ -62,6 +63,7 @@ mod executables;
 mod fault_list;
 mod history;
 mod holds;
+mod jepsen;
 mod job;
 mod known;
 mod lead_up;
@@ -69,6 +71,7 @@ pub mod models;
 mod node;
 mod planner;
 mod process;
+mod promises;
 mod report;
 mod role;
 mod rules;
@@ -83,12 +86,14 @@ mod system;
 mod system_file;
 mod tools;
 mod verdict;
+mod workload;
 
 pub use client::{Answer, Client, Engine, Error};
 #[doc(inline)]
 pub use mettle_libc::Command;
 pub use mettle_probes::{always, buggify, probe, sometimes};
 pub use mettle_search as search;
+pub use models::custom::CustomModel;
 pub use models::{Draw, Model};
 pub use node::Node;
 pub use role::Role;

@@ -22,6 +22,9 @@ const QUIET_STEPS: u64 = 1000;
 /// They are this many times slower until the cluster must be steady, because errors are still explained then.
 const RECOVERY_SLOWDOWN: u64 = 8;
 
+/// The least time over which a seed spreads the clients of a burst (ns).
+const BURST_SPREAD_NS: u64 = 100_000;
+
 /// Draws the plan of one seed, with all its operations.
 pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
     let mut plan =
@@ -126,9 +129,11 @@ fn tape(plan: &Plan, system: &System, quiet: Range<u64>) -> Tape {
             starts.push((at_ns, StepName { client, lane: 0, ordinal }));
         }
     }
+    if !system.workload.kind().is_sequential() {
+        gather_into_bursts(&mut starts, plan);
+    }
     starts.sort_unstable();
-    let mut draw =
-        Draw { stream: streams.open("operations", 0, 0), keys: plan.traffic.keys, last_value: 0 };
+    let mut draw = Draw::new(streams.open("operations", 0, 0), plan.traffic.keys, 0);
     let step = |(at_ns, name)| Step {
         name,
         member: 1,
@@ -141,6 +146,20 @@ fn tape(plan: &Plan, system: &System, quiet: Range<u64>) -> Tape {
         request: system.workload.draw(&mut draw),
     };
     Tape { steps: starts.into_iter().map(step).collect(), ..Tape::default() }
+}
+
+/// In most seeds, lets all clients start together and then work without a pause. Operations are much shorter than the
+/// pauses between them, so they would seldom overlap otherwise.
+fn gather_into_bursts(starts: &mut [(u64, StepName)], plan: &Plan) {
+    let streams = Streams::new(plan.seed);
+    let mut stream = streams.open("bursts", 0, 0);
+    let period_ns = plan.traffic.pace_ns * [0, 1, 2, 2, 4, 4, 8, 8][stream.below(8) as usize];
+    let spread_ns = (BURST_SPREAD_NS << stream.below(6)).min(period_ns);
+    for (at_ns, name) in starts.iter_mut().filter(|_| period_ns > 0) {
+        let burst = *at_ns / period_ns;
+        let delay_ns = streams.open("burst", name.client.into(), burst).below(spread_ns);
+        *at_ns = (burst * period_ns + delay_ns).min(plan.duration_ns - 1);
+    }
 }
 
 /// Parses a plan from a file, and rejects it if this system cannot run it.
@@ -160,6 +179,12 @@ fn validate(plan: &Plan, system: &System) -> Result<(), String> {
     for step in plan.tape.iter().flat_map(|tape| &tape.steps) {
         if !(1..100).contains(&step.name.client) {
             return Err(format!("operation {}: clients are numbered from 1 to 99", step.name));
+        }
+        if !system.has_model() {
+            return Err(format!(
+                "operation {} is not one of this model: the test has no model",
+                step.name
+            ));
         }
         system.workload.describe(&step.request).map_err(|error| {
             format!("operation {} is not one of this model: {error}", step.name)

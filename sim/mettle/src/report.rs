@@ -18,15 +18,15 @@ use mettle_world::trace::{Columns, Keep, Kind, Line, Topic, Trace};
 
 use crate::executables::{self, Executables};
 use crate::history::line;
+use crate::jepsen::Entries;
 use crate::job::{Job, Judged, Output, read_part};
 use crate::known;
-use crate::models::Crashes;
 use crate::rules::NO_ESCAPE;
 use crate::run::{self, Ended, State};
 use crate::system::System;
 use crate::system_file::with_keys;
 use crate::verdict::verdict;
-use crate::{crash, holds, lead_up, rules, schedule, stacks};
+use crate::{check, crash, holds, lead_up, promises, rules, schedule, stacks};
 
 /// The events that a report lists. Thread switches are only hashed.
 const LISTED: [Kind; 5] = [Kind::Net, Kind::Disk, Kind::Client, Kind::Fault, Kind::Process];
@@ -55,16 +55,16 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         let disk = disk.ok_or("the run did not repeat itself up to the crash")?;
         disk.export(directory).map_err(|error| error.to_string())?;
     }
-    let crashes =
-        Crashes { times: ended.state.traffic.crashes.clone(), end_calls: system.is_engine() };
     let history = &ended.state.traffic.history;
     let rows = history.iter().enumerate().map(|(id, record)| {
         let (ask, is_write) = system.workload.describe(&record.op).unwrap_or_default();
         record.row(id, ask, is_write)
     });
     let rows: Vec<Row> = rows.collect();
-    let mut of_history = system.workload.check(history, &crashes).into_iter();
-    let first = of_history.find(|finding| {
+    let (of_history, checked) = check::history(system, &ended.state.traffic);
+    ended.state.counters.extend(promises::counters(checked.tolerated));
+    ended.state.not_checked.extend(checked.not_checked.iter().map(|(what, _)| *what));
+    let first = of_history.into_iter().find(|finding| {
         let listed = known::find(&system.rules, &job.plan, ended.state.events(), finding);
         listed.map(|found| ended.state.known.push(found)).is_none()
     });
@@ -101,7 +101,7 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         origin_ns,
     };
     if let Some((directory, program)) = &output.report {
-        let report = Report { directory, program, job, judged: &judged };
+        let report = Report { directory, program, job, system, judged: &judged, checked: &checked };
         report
             .write(ended, rows, &lines, stacks::all(&groups))
             .map_err(|error| format!("cannot write {}: {error}", directory.display()))?;
@@ -216,13 +216,17 @@ struct Report<'a> {
     directory: &'a Path,
     program: &'a Program,
     job: &'a Job,
+    system: &'a System,
     judged: &'a Judged,
+    checked: &'a mettle_workloads::Verdict,
 }
 
 impl Report<'_> {
     fn details(&self, state: &State, rows: &[Row]) -> Details {
         let mut details = Details::default();
         details.annotations = holds::annotations(&state.holds);
+        details.cycle = self.checked.cycle();
+        details.allowed = self.checked.tolerated.to_string();
         for crash in &state.crashes.all {
             details.annotations.extend(crash.lost.as_ref().map(|lines| {
                 Annotation::new(
@@ -248,7 +252,7 @@ impl Report<'_> {
         lines: &[Line],
         stacks: Vec<String>,
     ) -> std::io::Result<()> {
-        let Report { directory, program, job: Job { plan, rules, .. }, judged } = *self;
+        let Report { directory, program, job: Job { plan, rules, .. }, judged, .. } = *self;
         let verdict = &judged.verdict;
         let details = self.details(&state, &rows);
         write_program(directory, program)?;
@@ -277,6 +281,9 @@ impl Report<'_> {
         write("log.txt", &state.timeline.log)?;
         write("trace.txt", &listing(&mut lines.iter().map(Line::to_string)))?;
         write("history.txt", &listing(&mut rows.iter().map(line)))?;
+        let entries = Entries::new(&state.traffic, &state.timeline.faults, self.system.workload);
+        write("history.json", &entries.json())?;
+        write("history.edn", &entries.edn())?;
         write(
             "index.html",
             &detailed_page_of_rows(

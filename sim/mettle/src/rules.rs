@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 pub use mettle_world::disk::Profile as FileSystem;
 
+use crate::promises::Promised;
+
 /// The file of a report that has its [`Rules`].
 pub(crate) const FILE: &str = "options.json";
 
@@ -66,6 +68,8 @@ pub(crate) struct Rules {
     /// The real time that a run may take, if it is not the usual one (ns).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) real_time_ns: Option<u64>,
+    #[serde(skip_serializing_if = "Promised::is_default")]
+    pub(crate) promises: Promised,
     /// The values that `--set` has given, if a system file describes the test.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) settings: Option<BTreeMap<String, String>>,
@@ -101,6 +105,7 @@ impl Default for Rules {
             known: None,
             start_date: None,
             real_time_ns: None,
+            promises: Promised::default(),
             settings: None,
         }
     }

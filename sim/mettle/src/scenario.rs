@@ -151,7 +151,7 @@ pub(crate) fn require_limits(system: &System) -> Result<(), String> {
     } else if !system.is_engine() && system.roles().iter().all(Role::joins_later) {
         "all nodes join later: let at least one start at once".to_owned()
     } else {
-        return Ok(());
+        return system.rules.promises.parse(system.workload.kind()).map(drop);
     })
 }
 
@@ -273,7 +273,8 @@ fn applies(key: &str) -> bool {
 pub(crate) mod tests {
     use super::*;
     use crate::models::map::Map;
-    use crate::system::{Shape, workload};
+    use crate::system::Shape;
+    use crate::workload::workload;
 
     pub(crate) fn system(nodes: u32) -> System {
         let shape =

@@ -1,10 +1,8 @@
 //! The system under test with its types erased, so that the rest of the crate is compiled only once.
 
-use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mettle_reports::verdict::Finding;
 use mettle_scenarios::system::Clients;
 use mettle_world::member::Member;
 use serde_json::Value;
@@ -12,11 +10,11 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::condition::Condition;
 use crate::engine::Open;
-use crate::history::{Record, Reply, text};
-use crate::models::Crashes;
+use crate::history::Reply;
 use crate::rules::Rules;
 use crate::script::{Phase, Script};
-use crate::{Answer, Client, Draw, Model, Node, Role, check, role};
+use crate::workload::{Workload, typed};
+use crate::{Answer, Client, Node, Role, role};
 
 /// What performs a cluster's operations.
 #[derive(Clone)]
@@ -87,6 +85,14 @@ impl System {
             .fold(self.is_engine().into(), u32::saturating_add)
     }
 
+    /// Returns the description of the clients, if they are programs.
+    pub(crate) fn client_programs(&self) -> Option<&Clients> {
+        match &self.shape {
+            Shape::Cluster { client: Some(NewClient::Program(clients)), .. } => Some(clients),
+            _ => None,
+        }
+    }
+
     /// Returns the indexes of the scripts of one phase.
     pub(crate) fn scripts_of(&self, phase: Phase) -> impl Iterator<Item = usize> {
         (0..self.scripts.len()).filter(move |index| self.scripts[*index].phase == phase)
@@ -107,109 +113,6 @@ pub(crate) enum Shape {
     Engine { open: Open },
 }
 
-/// A [`Model`], with its operations as JSON.
-pub(crate) trait Workload: Send + Sync {
-    fn draw(&self, draw: &mut Draw) -> Value;
-    fn final_ops(&self, draw: &mut Draw) -> Vec<Value>;
-    /// Returns an operation's text, and whether it can change the state. Fails if it is not one of the model's.
-    fn describe(&self, op: &Value) -> serde_json::Result<(String, bool)>;
-    /// Returns whether an operation can change the state, and its partition.
-    fn access(&self, op: &Value) -> (bool, u64);
-    fn check(&self, history: &[Record], crashes: &Crashes) -> Vec<Finding>;
-    /// Returns whether all its replies can be encoded.
-    fn has_format(&self) -> bool;
-    fn encode(&self, reply: &Reply) -> serde_json::Result<String>;
-    fn decode(&self, json: &str) -> serde_json::Result<Reply>;
-}
-
-/// The workload of a test without a model.
-pub(crate) struct NoModel;
-
-impl Workload for NoModel {
-    fn draw(&self, _: &mut Draw) -> Value {
-        unreachable!("a test without a model has no clients")
-    }
-
-    fn final_ops(&self, _: &mut Draw) -> Vec<Value> {
-        Vec::new()
-    }
-
-    fn describe(&self, _: &Value) -> serde_json::Result<(String, bool)> {
-        Err(serde::de::Error::custom("the test has no model"))
-    }
-
-    fn access(&self, _: &Value) -> (bool, u64) {
-        unreachable!("a test without a model has no operations")
-    }
-
-    fn check(&self, _: &[Record], _: &Crashes) -> Vec<Finding> {
-        Vec::new()
-    }
-
-    fn has_format(&self) -> bool {
-        true
-    }
-
-    fn encode(&self, _: &Reply) -> serde_json::Result<String> {
-        unreachable!("a test without a model has no replies")
-    }
-
-    fn decode(&self, _: &str) -> serde_json::Result<Reply> {
-        unreachable!("a test without a model has no replies")
-    }
-}
-
-struct Erased<M>(PhantomData<fn() -> M>);
-
-pub(crate) fn workload<M: Model>() -> &'static dyn Workload {
-    &Erased::<M>(PhantomData)
-}
-
-fn json(op: impl serde::Serialize) -> Value {
-    serde_json::to_value(op).expect("a model's operations serialize as JSON")
-}
-
-fn typed<M: Model>(op: &Value) -> M::Op {
-    serde::Deserialize::deserialize(op).expect("the plan's operations were validated")
-}
-
-impl<M: Model> Workload for Erased<M> {
-    fn draw(&self, draw: &mut Draw) -> Value {
-        json(M::draw(draw))
-    }
-
-    fn final_ops(&self, draw: &mut Draw) -> Vec<Value> {
-        M::final_ops(draw).into_iter().map(json).collect()
-    }
-
-    fn describe(&self, op: &Value) -> serde_json::Result<(String, bool)> {
-        let op: M::Op = serde::Deserialize::deserialize(op)?;
-        Ok((text(&op), M::record(&op, None).is_some()))
-    }
-
-    fn access(&self, op: &Value) -> (bool, u64) {
-        let op = typed::<M>(op);
-        (M::record(&op, None).is_some(), M::partition(&op))
-    }
-
-    fn check(&self, history: &[Record], crashes: &Crashes) -> Vec<Finding> {
-        check::linearizability::<M>(history, crashes)
-    }
-
-    fn has_format(&self) -> bool {
-        M::REPLY_FORMAT.is_some()
-    }
-
-    fn encode(&self, reply: &Reply) -> serde_json::Result<String> {
-        let reply = reply.value.downcast_ref().expect("a reply has its model's type");
-        (M::REPLY_FORMAT.expect("the test was validated").encode)(reply)
-    }
-
-    fn decode(&self, json: &str) -> serde_json::Result<Reply> {
-        (M::REPLY_FORMAT.expect("the test was validated").decode)(json).map(Reply::new)
-    }
-}
-
 /// Returns the time until a call's deadline, which holds of threads move.
 pub(crate) type TimeLeft<'a> = &'a dyn Fn() -> Duration;
 
@@ -218,11 +121,16 @@ pub(crate) trait Caller {
     fn sleep(&mut self, duration: Duration);
     /// Connects, unless it is connected.
     fn connect(&mut self, time_left: TimeLeft<'_>) -> Result<(), String>;
+    fn is_connected(&self) -> bool;
     /// Drops the connection. The next one begins with the node `next`, or else with another node.
     fn disconnect(&mut self, next: Option<Member>);
     /// Returns the node that was first in the list of the latest connection.
     fn first(&self) -> Member;
     fn call(&mut self, op: &Value, time_left: TimeLeft<'_>) -> Answer<Reply>;
+    /// Returns why the latest call did not happen, if the client has given a reason.
+    fn take_refusal(&mut self) -> Option<String> {
+        None
+    }
 }
 
 /// The nodes that a client connects to. Each connection begins with another one.
@@ -287,6 +195,10 @@ impl<C: Client> Caller for Remote<C> {
             self.client = Some(connected.ok_or(TIMED_OUT)?.map_err(|error| error.to_string())?);
         }
         Ok(())
+    }
+
+    fn is_connected(&self) -> bool {
+        self.client.is_some()
     }
 
     fn disconnect(&mut self, next: Option<Member>) {

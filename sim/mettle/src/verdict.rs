@@ -13,7 +13,7 @@ use mettle_scenarios::Plan;
 use mettle_world::trace::{Keep, Kind, Trace};
 
 use crate::FileSystem;
-use crate::check::LINEARIZABILITY;
+use crate::check;
 use crate::holds;
 use crate::lead_up::lead_up;
 use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS};
@@ -66,7 +66,7 @@ pub(crate) fn verdict(
     }
     let first = findings.first();
     let examined = [
-        (LINEARIZABILITY, operations.ok),
+        (check::name(system), operations.ok),
         (NO_PANIC, totals.threads),
         (NO_ERROR, state.service.examined),
         (NO_HANG, state.service.examined),

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use mettle_reports::verdict::{Finding, Status};
 use mettle_search::{Call, Limits, Model as _, Outcome, Stuck, search};
 
+use super::LINEARIZABILITY;
 use crate::history::{Impossible, Record, text};
 use crate::models::Crashes;
+use crate::workload::typed;
 use crate::{Answer, Model};
-
-pub(crate) const LINEARIZABILITY: &str = "linearizability";
 
 /// The evidence for a violation has at most this many of the last writes that fit, and of the operations that do not.
 const EVIDENCE_EACH: usize = 2;
@@ -27,7 +27,7 @@ pub(crate) fn linearizability<M: Model>(history: &[Record], crashes: &Crashes) -
     let mut partitions: BTreeMap<u64, Partition<M>> = BTreeMap::new();
     let mut misfit = None;
     for (id, record) in history.iter().enumerate() {
-        let op = operation::<M>(record);
+        let op = typed::<M>(&record.op);
         let reply = match &record.answer {
             Answer::Ok(reply) if let Some(Impossible { wanted }) = reply.value.downcast_ref() => {
                 let reason = format!(
@@ -70,10 +70,6 @@ pub(crate) fn linearizability<M: Model>(history: &[Record], crashes: &Crashes) -
     let mut findings: Vec<Finding> = misfit.into_iter().chain(findings).collect();
     findings.sort_by_key(|finding| (finding.verdict, finding.at_ns));
     findings
-}
-
-fn operation<M: Model>(record: &Record) -> M::Op {
-    serde_json::from_value(record.op.clone()).expect("the plan's operations were validated")
 }
 
 impl<M: Model> Partition<M> {
@@ -126,7 +122,7 @@ impl<M: Model> Partition<M> {
                 }
                 _ => why,
             };
-            format!(": #{id} {} fits nowhere: {why}", text(&operation::<M>(&history[id])))
+            format!(": #{id} {} fits nowhere: {why}", text(&typed::<M>(&history[id].op)))
         });
         let ids = evidence.into_iter().filter_map(|index| self.ids.get(index).copied()).collect();
         Some(finding(
@@ -139,9 +135,7 @@ impl<M: Model> Partition<M> {
 }
 
 fn finding(verdict: Status, reason: String, history: &[Record], ids: Vec<usize>) -> Finding {
-    let at_ns = ids.iter().map(|id| history[*id].returned.unwrap_or(history[*id].call).at_ns).max();
-    let records = ids.into_iter().map(|id| id as u64).collect();
-    Finding { verdict, checker: LINEARIZABILITY.to_owned(), reason, at_ns, records }
+    super::finding(LINEARIZABILITY, verdict, reason, history, ids)
 }
 
 #[cfg(test)]
@@ -157,11 +151,9 @@ mod tests {
             let returned = (!matches!(answer, Answer::Unknown(_))).then(|| moment(2 * at + 1));
             let op = serde_json::to_value(op).unwrap();
             Record {
-                process: at,
-                op,
-                call: moment(2 * at),
                 returned,
                 answer: answer.map(Reply::new),
+                ..Record::new(at, op, moment(2 * at))
             }
         };
         let history: Vec<Record> = operations.into_iter().zip(0..).map(record).collect();

@@ -6,7 +6,7 @@ use mettle_search::append::{Append, AppendOp, ReadValue, Text};
 use mettle_search::{Call, Lookahead};
 use serde::{Deserialize, Serialize};
 
-use super::{Draw, Model, ReplyFormat};
+use super::{Draw, Kind, Model, ReplyFormat};
 
 /// The model. A quarter of its operations read the whole log.
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +78,7 @@ impl Model for Log {
     type Spec = Entries;
 
     const REPLY_FORMAT: Option<ReplyFormat<Reply>> = Some(ReplyFormat::JSON);
+    const KIND: Kind = Kind::Standard(mettle_workloads::Model::Log);
 
     fn draw(draw: &mut Draw) -> Op {
         if draw.below(4) == 0 { Op::Read } else { Op::Append(draw.unique()) }

@@ -3,7 +3,7 @@
 use mettle_search::register::{Register, RegisterOp};
 use serde::{Deserialize, Serialize};
 
-use super::{Draw, Model, ReplyFormat};
+use super::{Draw, Kind, Model, ReplyFormat};
 
 /// The model. Half of its operations are puts.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +34,7 @@ impl Model for Map {
     type Spec = Register;
 
     const REPLY_FORMAT: Option<ReplyFormat<Reply>> = Some(ReplyFormat::JSON);
+    const KIND: Kind = Kind::Standard(mettle_workloads::Model::Map);
 
     fn draw(draw: &mut Draw) -> Op {
         let key = draw.below(draw.keys());

@@ -1,9 +1,19 @@
 //! Models: the operations that clients issue, and the replies that a correct system may give.
 
+pub mod bank;
+pub mod counter;
+pub mod custom;
+pub mod kafka;
+pub mod lock;
 pub mod log;
 pub mod map;
+pub mod queue;
 pub mod register;
+pub mod set;
 pub mod store;
+pub mod transactions;
+
+mod contention;
 
 use std::fmt::Debug;
 
@@ -12,7 +22,10 @@ use mettle_world::stream::Stream;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// A workload, and the sequential specification that its history must be linearizable with.
+use contention::Contention;
+
+/// A workload, and the sequential specification that its history must be linearizable with. For a workload with
+/// another kind of check, implement [`CustomModel`](custom::CustomModel).
 pub trait Model: 'static {
     /// An operation. Plans store it as JSON, and reports show its `Debug` form.
     type Op: Clone + Debug + Serialize + DeserializeOwned;
@@ -23,6 +36,12 @@ pub trait Model: 'static {
 
     /// How a reply leaves an [isolated](crate::Sim::isolated) engine, which needs `Some(ReplyFormat::JSON)`.
     const REPLY_FORMAT: Option<ReplyFormat<Self::Reply>> = None;
+
+    #[doc(hidden)]
+    const KIND: Kind = Kind::Specified;
+
+    #[doc(hidden)]
+    const CHECK: Option<custom::Check<Self::Op, Self::Reply>> = None;
 
     /// Draws an operation.
     fn draw(draw: &mut Draw) -> Self::Op;
@@ -48,6 +67,57 @@ pub trait Model: 'static {
     /// append calls, but must not remove or reorder any.
     fn prepare(calls: &mut Vec<Call<<Self::Spec as mettle_search::Model>::Op>>, crashes: &Crashes) {
         let _ = (calls, crashes);
+    }
+}
+
+/// What a model's operations mean, which decides how its history is checked and written.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// Only its sequential specification says that.
+    Specified,
+    /// The model [`register::Register`].
+    Register,
+    /// One of Jepsen's workloads.
+    Standard(mettle_workloads::Model),
+    /// Only the user's checker knows.
+    Custom,
+}
+
+impl Kind {
+    pub(crate) fn standard(self) -> Option<mettle_workloads::Model> {
+        if let Kind::Standard(model) = self { Some(model) } else { None }
+    }
+
+    pub(crate) fn is_built_in(self) -> bool {
+        matches!(self, Kind::Register | Kind::Standard(_))
+    }
+
+    /// Returns whether the model has a sequential specification.
+    pub(crate) fn is_sequential(self) -> bool {
+        use mettle_workloads::Model::{Log, Map};
+        matches!(self, Kind::Specified | Kind::Register | Kind::Standard(Map | Log))
+    }
+}
+
+/// Stands in for the specification of a model that is checked without a search.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NoSpec;
+
+impl mettle_search::Model for NoSpec {
+    type Op = ();
+    type State = ();
+    type Mismatch = &'static str;
+
+    fn initial(&self) {}
+
+    fn step(&self, (): &(), (): &()) -> Result<(), &'static str> {
+        Ok(())
+    }
+
+    fn digest(&self, (): &()) -> u128 {
+        0
     }
 }
 
@@ -86,12 +156,21 @@ impl Crashes {
 /// The source of a model's random choices.
 #[derive(Debug)]
 pub struct Draw {
-    pub(crate) stream: Stream,
-    pub(crate) keys: u64,
-    pub(crate) last_value: u64,
+    stream: Stream,
+    keys: u64,
+    last_value: u64,
+    /// How this run's transactions choose their steps, once one has been drawn.
+    contention: Option<Contention>,
+    /// For the final operations, the keys that the plan's transactions use.
+    pub(crate) used_keys: Vec<u64>,
 }
 
 impl Draw {
+    /// Returns a source whose unique values follow `last_value`.
+    pub(crate) fn new(stream: Stream, keys: u64, last_value: u64) -> Draw {
+        Draw { stream, keys, last_value, contention: None, used_keys: Vec::new() }
+    }
+
     /// Returns a number below `limit`.
     pub fn below(&mut self, limit: u64) -> u64 {
         self.stream.below(limit)

@@ -3,7 +3,7 @@
 use mettle_search::register::{self as spec, RegisterOp};
 use serde::{Deserialize, Serialize};
 
-use super::{Draw, Model, ReplyFormat};
+use super::{Draw, Kind, Model, ReplyFormat};
 
 /// A compare-and-set expects one of this many latest values, so that some succeed.
 const RECENT: u64 = 3;
@@ -41,6 +41,7 @@ impl Model for Register {
     type Spec = spec::Register;
 
     const REPLY_FORMAT: Option<ReplyFormat<Reply>> = Some(ReplyFormat::JSON);
+    const KIND: Kind = Kind::Register;
 
     fn draw(draw: &mut Draw) -> Op {
         match draw.below(3) {

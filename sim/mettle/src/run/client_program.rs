@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 
 use super::Run;
 use super::lanes::client_host;
-use crate::history::{Impossible, Reply, TEXT_CHARS, quote};
+use crate::history::{Impossible, Reply, TEXT_CHARS, quote, verb_and_argument};
 use crate::models::{log, map, register};
 use crate::system::{Caller, Rotation, TIMED_OUT, TimeLeft};
 use crate::system_file::command;
@@ -65,10 +65,12 @@ fn reply(model: &str, verb: &str, result: &Value) -> Result<Reply, &'static str>
             Reply::new(register::Reply::Swapped(result.as_bool().ok_or("true or false")?))
         }
         ("register", _) => Reply::new(register::Reply::Done),
-        (_, "read") => Reply::new(log::Reply::Entries(
+        ("log", "read") => Reply::new(log::Reply::Entries(
             Deserialize::deserialize(result).or(Err("a list of appended values"))?,
         )),
-        _ => Reply::new(log::Reply::Done),
+        ("log", _) => Reply::new(log::Reply::Done),
+        // The other checks read the result itself.
+        _ => Reply { text: cut(&result.to_string(), TEXT_CHARS), ..Reply::new(()) },
     })
 }
 
@@ -121,6 +123,7 @@ pub(super) struct ClientProgram {
     clients: Arc<Clients>,
     nodes: Rotation,
     is_connected: bool,
+    refusal: Option<String>,
 }
 
 impl ClientProgram {
@@ -136,6 +139,7 @@ impl ClientProgram {
             clients,
             nodes: Rotation(nodes),
             is_connected: false,
+            refusal: None,
         }
     }
 
@@ -151,7 +155,7 @@ impl ClientProgram {
             it.sent
         });
         // A program that has closed its input never answers.
-        world.send_request(self.host, &format!("{{\"id\":{id},\"{verb}\":{argument}}}\n"));
+        world.send_request(self.host, &format!("{{\"id\":{id},{}:{argument}}}\n", json!(verb)));
         let is_answered = |waker: &Waker| {
             self.mailbox(|mailbox| {
                 mailbox.waker = Some(waker.clone());
@@ -193,6 +197,14 @@ impl Caller for ClientProgram {
         Ok(())
     }
 
+    fn is_connected(&self) -> bool {
+        self.is_connected
+    }
+
+    fn take_refusal(&mut self) -> Option<String> {
+        self.refusal.take()
+    }
+
     fn disconnect(&mut self, next: Option<Member>) {
         self.is_connected = false;
         self.nodes.prefer(next);
@@ -203,22 +215,22 @@ impl Caller for ClientProgram {
     }
 
     fn call(&mut self, op: &Value, time_left: TimeLeft<'_>) -> Answer<Reply> {
-        let (verb, argument) = match op.as_object().and_then(|it| it.iter().next()) {
-            Some((verb, argument)) => (verb.as_str(), argument),
-            None => (op.as_str().unwrap_or_default(), &Value::Null),
-        };
+        let (verb, argument) = verb_and_argument(op);
         let error = match self.ask(verb, argument, time_left) {
             None => TIMED_OUT.to_owned(),
             Some(Printed::Unknown(error)) => error,
-            Some(Printed::Fail(_)) => return Answer::DidNotHappen,
+            Some(Printed::Fail(reason)) => {
+                self.refusal = Some(reason);
+                return Answer::DidNotHappen;
+            }
             Some(Printed::Ok(result)) => {
                 let impossible = |wanted| Reply {
                     text: cut(&result.to_string(), TEXT_CHARS),
                     value: Box::new(Impossible { wanted }),
+                    printed: None,
                 };
-                return Answer::Ok(
-                    reply(self.clients.model, verb, &result).unwrap_or_else(impossible),
-                );
+                let reply = reply(self.clients.model, verb, &result).unwrap_or_else(impossible);
+                return Answer::Ok(Reply { printed: Some(result), ..reply });
             }
         };
         self.is_connected = false;

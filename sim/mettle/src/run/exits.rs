@@ -85,7 +85,7 @@ impl Run {
         if !explained {
             state.stacks.panic = backtrace;
         }
-        state.traffic.crash();
+        state.traffic.crash(self.world.now_ns());
         self.record_crash(state, member, None);
         self.process_ended(state, member);
         self.unsettle(state, member);

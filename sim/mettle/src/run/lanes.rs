@@ -3,7 +3,7 @@
 //! Each client works through one *lane*. The lanes are kept outside the simulated processes, because an engine's
 //! clients die with its process.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use mettle_scenarios::Plan;
@@ -14,8 +14,10 @@ use serde_json::Value;
 
 use super::read_back::ReadBack;
 use crate::history::{Moment, Record, Reply};
+use crate::models::transactions::keys_of;
 pub(super) use crate::process::FINAL;
-use crate::system::Workload;
+use crate::system::System;
+use crate::workload::Workload;
 use crate::{Answer, Draw};
 
 /// The values of the final operations lie above this one, and those of a plan below.
@@ -53,7 +55,12 @@ pub(crate) struct Traffic {
     pub(crate) history: Vec<Record>,
     /// When a process of a node ended, as positions among the calls and returns.
     pub(crate) crashes: Vec<u64>,
+    /// When recent writes may have been lost: at those moments, and at each change of leader.
+    pub(crate) losses: Vec<Moment>,
     pub(super) read_back: ReadBack,
+    /// The source of the final operations, and how many of them have succeeded.
+    final_draw: Option<Draw>,
+    finished: usize,
     /// Whether the final operations may start.
     pub(super) is_final: bool,
     /// Why the last attempt at a final operation failed.
@@ -66,12 +73,14 @@ pub(crate) struct Traffic {
 #[derive(Default)]
 struct Lane {
     steps: VecDeque<Step>,
-    /// The lane's process number, unless its last call has no known outcome.
+    /// The lane's process number, unless its last call has no known outcome or its session has ended.
     process: Option<u64>,
+    has_called: bool,
 }
 
 impl Traffic {
-    pub(super) fn new(plan: &Plan, workload: &dyn Workload) -> Traffic {
+    pub(super) fn new(plan: &Plan, system: &System) -> Traffic {
+        let workload = system.workload;
         let new_step = |op: Value, purpose, at_ns, deadline_ns| {
             let (is_write, partition) = workload.access(&op);
             Step { op: Arc::new(op), purpose, at_ns, deadline_ns, is_write, partition }
@@ -88,19 +97,17 @@ impl Traffic {
             ));
         }
         let stream = Streams::new(plan.seed).open("final operations", 0, 0);
-        let ops = workload.final_ops(&mut Draw {
-            stream,
-            keys: plan.traffic.keys,
-            last_value: FINAL_VALUES,
-        });
-        let steps = ops
-            .into_iter()
-            .map(|op| new_step(op, Purpose::Final, plan.duration_ns, plan.traffic.deadline_ns))
-            .collect();
+        let mut draw = Draw::new(stream, plan.traffic.keys, FINAL_VALUES);
+        let planned = plan.tape.iter().flat_map(|tape| &tape.steps);
+        let used_keys: BTreeSet<u64> = planned.flat_map(|step| keys_of(&step.request)).collect();
+        draw.used_keys = used_keys.into_iter().collect();
+        let final_step =
+            |op| new_step(op, Purpose::Final, plan.duration_ns, plan.traffic.deadline_ns);
+        let steps = workload.final_ops(&mut draw).into_iter().map(final_step).collect();
         let read_back = ReadBack::new(&steps);
         let last_process = lanes.keys().max().map_or(0, |last| u64::from(*last));
-        lanes.insert(FINAL, Lane { steps, process: None });
-        Traffic { read_back, lanes, last_process, ..Traffic::default() }
+        lanes.insert(FINAL, Lane { steps, ..Lane::default() });
+        Traffic { read_back, final_draw: Some(draw), lanes, last_process, ..Traffic::default() }
     }
 
     /// Returns the first final operation that has not succeeded yet.
@@ -129,9 +136,30 @@ impl Traffic {
     }
 
     /// Records the end of a process. It takes two positions, as [`crate::models::Crashes`] promises.
-    pub(super) fn crash(&mut self) {
-        self.crashes.push(self.last_order + 1);
-        self.last_order += 2;
+    pub(super) fn crash(&mut self, now_ns: u64) {
+        self.may_lose_writes(now_ns);
+        self.crashes.push(self.last_order);
+        self.last_order += 1;
+    }
+
+    pub(super) fn may_lose_writes(&mut self, now_ns: u64) {
+        let moment = self.moment(now_ns);
+        self.losses.push(moment);
+    }
+
+    /// Gives the next call of a lane a new process number, because it has a new connection.
+    pub(super) fn end_session(&mut self, number: u16) {
+        let lane = self.lane(number);
+        lane.process = lane.process.filter(|_| !lane.has_called);
+    }
+
+    /// Gives the next final operation new values, because the checks need each to be written only once.
+    pub(super) fn redraw_final(&mut self, workload: &dyn Workload) {
+        let ops = self.final_draw.as_mut().map(|draw| workload.final_ops(draw));
+        let op = ops.into_iter().flatten().nth(self.finished);
+        if let Some((step, op)) = self.lane(FINAL).steps.front_mut().zip(op) {
+            step.op = Arc::new(op);
+        }
     }
 
     fn lane(&mut self, number: u16) -> &mut Lane {
@@ -144,7 +172,8 @@ impl Traffic {
     }
 
     /// Records the call of a lane's next operation, and returns the record's id. A final operation stays in its lane.
-    pub(super) fn begin(&mut self, number: u16, op: Value, now_ns: u64) -> usize {
+    pub(super) fn begin(&mut self, number: u16, step: &Step, now_ns: u64) -> usize {
+        self.lane(number).has_called = true;
         if number != FINAL {
             self.lane(number).steps.pop_front();
         }
@@ -152,8 +181,8 @@ impl Traffic {
             self.last_process += 1;
             self.last_process
         });
-        let (call, answer) = (self.moment(now_ns), Answer::unknown("no reply"));
-        self.history.push(Record { process, op, call, returned: None, answer });
+        let record = Record::new(process, Value::clone(&step.op), self.moment(now_ns));
+        self.history.push(Record { is_final: step.purpose == Purpose::Final, ..record });
         self.history.len() - 1
     }
 
@@ -172,6 +201,7 @@ impl Traffic {
             }
             (Purpose::Final, Answer::Ok(_)) => {
                 self.lane(number).steps.pop_front();
+                self.finished += 1;
                 self.last_error = None;
             }
             (Purpose::Final, Answer::Unknown(error)) => self.last_error = Some(error.clone()),
@@ -180,8 +210,11 @@ impl Traffic {
             }
             _ => {}
         }
-        if !matches!(answer, Answer::Unknown(_)) {
-            self.history[id].returned = Some(self.moment(now_ns));
+        let moment = Some(self.moment(now_ns));
+        if matches!(answer, Answer::Unknown(_)) {
+            self.history[id].abandoned = moment;
+        } else {
+            self.history[id].returned = moment;
             self.lane(number).process = Some(self.history[id].process);
         }
         self.history[id].answer = answer;

@@ -6,7 +6,7 @@
 //! | `nodes` | starts, stops and restarts the nodes' processes |
 //! | `engine` | directs the process of an engine |
 //! | `isolated` | starts an isolated node, and answers its requests |
-//! | `programs`, `client_program`, `assertions` | run helpers and clients that are programs, and read what programs report |
+//! | `programs`, `client_program`, `checker_program`, `assertions` | run helpers, clients and checkers that are programs, and read what programs report |
 //! | `setup`, `scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
 //! | `lanes`, `read_back`, `traffic` | hold and issue the operations: planned, after each restart, and final |
 //! | `triggers`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
@@ -17,6 +17,7 @@
 //! | `progress`, `serving`, `readiness` | check the system after the faults are healed |
 
 mod assertions;
+mod checker_program;
 mod client_program;
 mod crash_log;
 mod crashes;
@@ -61,6 +62,7 @@ use crate::job::Job;
 use crate::rules::NO_PANIC;
 use crate::script::Phase;
 use crate::system::System;
+pub(crate) use lanes::Traffic;
 pub(crate) use programs::stuck;
 use setup::Timetable;
 pub(crate) use state::State;
@@ -176,6 +178,7 @@ impl Run {
         self.until(self.plan.duration_ns, |_| false).await;
         self.await_progress().await;
         self.check_flushed();
+        self.run_checker().await;
         self.report_panics();
         self.count_disk_effects();
         self.collect_stacks();

@@ -192,7 +192,7 @@ impl Run {
         let mut state = self.state();
         self.record_crash(&mut state, member, fault);
         state.node(member).held_by.insert(id);
-        state.traffic.crash();
+        state.traffic.crash(self.world.now_ns());
         self.process_ended(&mut state, member)
     }
 

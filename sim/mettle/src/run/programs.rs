@@ -7,7 +7,7 @@ use mettle_libc::{ExitStatus, Notice};
 use mettle_scenarios::time::SECOND;
 use mettle_world::host::Host;
 
-use super::Run;
+use super::{Run, checker_program};
 use crate::Command;
 use crate::history::quote;
 use crate::job::Stuck;
@@ -38,6 +38,14 @@ impl Run {
     ) -> Option<Result<(), String>> {
         self.state().helpers.insert(host, None);
         self.world.start_command(host, move || command);
+        self.await_helper(host, deadline_ns).await
+    }
+
+    pub(super) async fn await_helper(
+        &self,
+        host: Host,
+        deadline_ns: u64,
+    ) -> Option<Result<(), String>> {
         self.until(deadline_ns, |state| state.helpers[&host].is_some()).await;
         let reason = self.state().helpers[&host].clone()?;
         Some(if self.world.exit_status(host) == Some(ExitStatus::Code(0)) {
@@ -50,6 +58,7 @@ impl Run {
     /// Runs inside the kernel.
     pub(super) fn observe_notice(&self, host: Host, notice: Notice<'_>) {
         match notice {
+            Notice::Answer(line) if host == checker_program::HOST => self.receive_verdict(line),
             Notice::Answer(line) => self.receive_answer(host, line),
             Notice::Assertion(line) => self.receive_assertion(host, line),
             Notice::Escape(reason) => {

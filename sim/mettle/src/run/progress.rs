@@ -43,9 +43,13 @@ impl Run {
     /// Waits for the nodes to settle, for the final operations, and for the nodes to settle again. Returns whether all
     /// that has happened.
     async fn converge(&self) -> bool {
-        let deadline_ns = self.world.now_ns() + self.plan.converge_ns;
+        let mut deadline_ns = self.world.now_ns() + self.plan.converge_ns;
         let mut obstacle = self.await_nodes(deadline_ns).await;
         if obstacle.is_none() {
+            if let lag_ns @ 1.. = self.allowed_lag_ns() {
+                deadline_ns += lag_ns;
+                self.until(self.world.now_ns() + lag_ns, |_| false).await;
+            }
             let unfinished = self.await_final_operations(deadline_ns).await;
             obstacle = if unfinished.is_some() {
                 unfinished
@@ -67,6 +71,13 @@ impl Run {
             state.count_check(EVENTUALLY);
         }
         has_converged
+    }
+
+    /// Returns how long the final reads wait, so that they must show every write although a replica may lag (ns).
+    fn allowed_lag_ns(&self) -> u64 {
+        let rules = &self.system.rules;
+        let has_replicas = self.plan.members > 1 && rules.promises.isolation.is_some();
+        rules.promises.stale_reads_ns.unwrap_or(if has_replicas { rules.recovery_ns } else { 0 })
     }
 
     /// Waits for the final operations, and for a read through each node. Otherwise returns what is wrong.

@@ -129,16 +129,11 @@ impl Run {
     }
 
     fn read(&self, caller: &mut dyn Caller, step: &Step) -> Answer<()> {
-        if let Err(error) = caller.connect(&self.start_limit(step.deadline_ns)) {
+        if let Err(error) = self.open_session(FINAL, caller, step) {
             return Answer::Unknown(error);
         }
-        let id = self.record_call(FINAL, step);
-        self.record_answer(
-            FINAL,
-            step,
-            id,
-            caller.call(&step.op, &self.start_limit(step.deadline_ns)),
-        )
+        let (id, answer) = self.call(FINAL, caller, step);
+        self.record_answer(FINAL, step, id, answer)
     }
 
     /// Returns the complaint about a node whose read has not succeeded.

@@ -55,7 +55,7 @@ impl Run {
             delay(&mut plan, origin_ns);
             plan
         });
-        let traffic = Traffic::new(plan, self.system.workload);
+        let traffic = Traffic::new(plan, &self.system);
         self.state().traffic = traffic;
         Some(origin_ns)
     }

@@ -66,6 +66,8 @@ pub(crate) struct State {
     /// The hosts that run a script or a readiness test, each with how that has ended.
     pub(super) helpers: BTreeMap<Host, Option<String>>,
     pub(super) mailboxes: BTreeMap<Host, Mailbox>,
+    /// The first lines that a system file's checker has printed.
+    pub(super) checker_lines: Vec<String>,
     /// The host whose last output explains the first finding.
     pub(crate) quoted: Option<Host>,
     /// How many cases each optional check has examined.
@@ -127,7 +129,7 @@ impl State {
         let nodes = Member::all(plan.members)
             .map(|member| (member, NodeState::new(system.role_of(member))))
             .collect();
-        State { nodes, traffic: Traffic::new(plan, system.workload), ..State::default() }
+        State { nodes, traffic: Traffic::new(plan, system), ..State::default() }
     }
 
     pub(super) fn node(&mut self, member: Member) -> &mut NodeState {

@@ -97,13 +97,13 @@ impl Run {
             Some(ExitStatus::Code(0 | TERMINATED)) => state.count_check(GRACEFUL_STOP),
             Some(ExitStatus::Returned) if has_returned => state.count_check(GRACEFUL_STOP),
             Some(ExitStatus::Signal(SIGTERM)) => {
-                state.traffic.crash();
+                state.traffic.crash(self.world.now_ns());
                 state.not_checked.insert(
                     "a graceful stop, because the process handled neither SIGTERM nor `Node::stopping`",
                 );
             }
             _ => {
-                state.traffic.crash();
+                state.traffic.crash(self.world.now_ns());
                 state.node(member).stop.error = Some((reason, message));
             }
         }

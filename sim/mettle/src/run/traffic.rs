@@ -44,12 +44,22 @@ impl Run {
                         Box::new(ClientProgram::new(run.clone(), lane, clients, nodes))
                     }
                 };
+                if lane != FINAL && run.has_sessions() {
+                    // Otherwise a client's first operation is late, and the shrinker has to keep an earlier one.
+                    // That operation connects again if this fails.
+                    let _ = caller.connect(&run.start_limit(run.plan.traffic.deadline_ns));
+                }
                 while run.drive(lane, &mut *caller).is_some() {}
                 // Dropping a runtime can wait for ever, and the process ends anyway.
                 std::mem::forget(caller);
                 String::new()
             });
         }
+    }
+
+    /// Returns whether the checks may depend on which operations share a connection.
+    fn has_sessions(&self) -> bool {
+        !self.system.workload.kind().is_sequential()
     }
 
     /// Returns the number of refusals after which a client connects to another node. It may try each by itself first.
@@ -124,8 +134,8 @@ impl Run {
                 continue;
             }
             let pause = if lane == FINAL { RETRY } else { Duration::ZERO };
-            let (id, began_ns) = (self.record_call(lane, &step), self.world.now_ns());
-            let answer = caller.call(&step.op, &self.start_limit(step.deadline_ns));
+            let began_ns = self.world.now_ns();
+            let (id, answer) = self.call(lane, caller, &step);
             self.record_service(caller.first(), &step, began_ns, matches!(answer, Answer::Ok(_)));
             match self.record_answer(lane, &step, id, answer) {
                 Answer::Ok(()) if step.is_write => refusals = 0,
@@ -150,7 +160,7 @@ impl Run {
     /// Returns whether the step can be called now.
     fn connect(&self, lane: u16, caller: &mut dyn Caller, step: &Step) -> bool {
         let began_ns = self.world.now_ns();
-        let connected = caller.connect(&self.start_limit(step.deadline_ns));
+        let connected = self.open_session(lane, caller, step);
         let state = &mut *self.state();
         if let Err(error) = connected {
             state.traffic.last_error = Some(format!("cannot connect: {error}"));
@@ -165,10 +175,37 @@ impl Run {
         !(lane != FINAL && step.is_write && state.traffic.read_back.holds_back(step.partition))
     }
 
+    /// Connects, unless the client is connected.
+    pub(super) fn open_session(
+        &self,
+        lane: u16,
+        caller: &mut dyn Caller,
+        step: &Step,
+    ) -> Result<(), String> {
+        if self.has_sessions() && !caller.is_connected() {
+            self.state().traffic.end_session(lane);
+        }
+        caller.connect(&self.start_limit(step.deadline_ns))
+    }
+
+    /// Performs a step. Returns the id of its record, and the answer that is still to be recorded.
+    pub(super) fn call(
+        &self,
+        lane: u16,
+        caller: &mut dyn Caller,
+        step: &Step,
+    ) -> (usize, Answer<Reply>) {
+        let id = self.record_call(lane, step);
+        self.state().traffic.history[id].node = Some(caller.first());
+        let answer = caller.call(&step.op, &self.start_limit(step.deadline_ns));
+        self.state().traffic.history[id].refusal = caller.take_refusal();
+        (id, answer)
+    }
+
     /// Returns the id of the new record.
     pub(super) fn record_call(&self, lane: u16, step: &Step) -> usize {
         let (trace, op, began_ns) = (&self.world.trace, &*step.op, self.world.now_ns());
-        let id = self.state().traffic.begin(lane, op.clone(), began_ns);
+        let id = self.state().traffic.begin(lane, step, began_ns);
         self.state().pending.begin(lane, Some((step.clone(), id)), began_ns);
         trace.record(began_ns, None, Kind::Client, format_args!("#{id} calls {op}"));
         id
@@ -196,6 +233,12 @@ impl Run {
             self.check_outcome(state, Attempt { lane, step, began_ns, record: Some(id) }, &outcome);
         }
         if step.purpose == Purpose::Final {
+            if step.is_write
+                && outcome != Answer::Ok(())
+                && self.system.workload.kind().is_built_in()
+            {
+                state.traffic.redraw_final(self.system.workload);
+            }
             self.world.notify();
         }
         outcome

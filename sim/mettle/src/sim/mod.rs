@@ -1,6 +1,7 @@
 //! The builder of a simulation test.
 
 mod checks;
+mod promises;
 
 use std::any::{type_name, type_name_of_val};
 use std::ops::Range;
@@ -14,8 +15,9 @@ use mettle_scenarios::time::written;
 use crate::engine::Opened;
 use crate::rules::{NO_ERROR, NO_ESCAPE, NO_EXIT, NO_HANG, NO_PANIC};
 use crate::scenario::Source;
-use crate::system::{self, NewClient, NoModel, Shape, System};
+use crate::system::{self, NewClient, Shape, System};
 use crate::tools::{self, Test};
+use crate::workload::{NO_MODEL, Workload, workload};
 use crate::{Client, Command, Engine, Error, FileSystem, Node, Problem, Role, Summary, role};
 
 /// A cluster that has no clients yet. Continue with [`Cluster::clients`] or [`Cluster::without_model`].
@@ -32,14 +34,14 @@ impl Cluster {
             roles: self.roles,
             client: Some(NewClient::Function(system::remote::<C>)),
         };
-        Sim::new(shape, system::workload::<C::Model>(), Some(clients), self.site)
+        Sim::new(shape, workload::<C::Model>(), Some(clients), self.site)
             .with_type(type_name::<C>())
     }
 
     /// Adds no clients. The test needs a [script](Sim::script), a [condition](Sim::eventually) or a
     /// [final check](Sim::final_check) instead, because a run that checks nothing does not pass.
     pub fn without_model(self) -> Sim {
-        Sim::new(Shape::Cluster { roles: self.roles, client: None }, &NoModel, None, self.site)
+        Sim::new(Shape::Cluster { roles: self.roles, client: None }, &NO_MODEL, None, self.site)
     }
 }
 
@@ -95,7 +97,7 @@ impl Sim {
     #[track_caller]
     pub fn engine<E: Engine>(threads: u16) -> Sim {
         let shape = Shape::Engine { open: Arc::new(|node| E::open(node).map(Opened::new)) };
-        Sim::new(shape, system::workload::<E::Model>(), Some(threads), Location::caller())
+        Sim::new(shape, workload::<E::Model>(), Some(threads), Location::caller())
             .with_type(type_name::<E>())
     }
 
@@ -107,12 +109,12 @@ impl Sim {
         let name = type_name_of_val(&open);
         let shape =
             Shape::Engine { open: Arc::new(move |node| open(node).map(Opened::without_model)) };
-        Sim::new(shape, &NoModel, None, Location::caller()).with_type(name)
+        Sim::new(shape, &NO_MODEL, None, Location::caller()).with_type(name)
     }
 
     fn new(
         shape: Shape,
-        workload: &'static dyn system::Workload,
+        workload: &'static dyn Workload,
         clients: Option<u16>,
         site: &'static Location<'static>,
     ) -> Sim {

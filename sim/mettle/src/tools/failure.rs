@@ -7,13 +7,15 @@ use mettle_checker::display::time;
 use mettle_reports::verdict::{Finding, Status, Verdict};
 pub(super) use mettle_sweep::driver::EXIT_ERROR;
 use mettle_sweep::driver::Shrunk;
+use mettle_workloads::Tolerated;
 
 use super::printable_lines;
 use super::profile::PROFILE;
-use crate::check::LINEARIZABILITY;
+use crate::check::OF_HISTORY;
 use crate::crash::last_before;
 use crate::executables::CPU;
 use crate::job::Judged;
+use crate::promises;
 use crate::report::{command, commands, export_command};
 use crate::verdict::SHARING;
 
@@ -113,7 +115,7 @@ pub(super) fn describe(
     }
     text.truncate(text.trim_end().len());
     text.push('\n');
-    if !stacks.is_empty() && finding.checker != LINEARIZABILITY {
+    if !stacks.is_empty() && !OF_HISTORY.contains(&&*finding.checker) {
         let _ = writeln!(text, "\n  {}", stacks.join("\n  "));
     }
     let commands = commands(report);
@@ -132,6 +134,11 @@ pub(super) fn describe(
     ));
     for what in verdict.not_checked() {
         let _ = write!(text, "\n  not checked: {what}");
+    }
+    let mut allowed = Tolerated::default();
+    promises::add(&mut allowed, &verdict.seen);
+    if allowed != Tolerated::default() {
+        let _ = write!(text, "\n  allowed  {allowed}");
     }
     for (label, value) in rows.iter().chain(&notes).chain(&last) {
         let _ = write!(text, "\n  {label:<9}{value}");

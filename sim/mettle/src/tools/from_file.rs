@@ -11,12 +11,15 @@ use mettle_scenarios::system::{self as file, SystemFile};
 use mettle_world::host::Host;
 
 use super::Test;
-use crate::models::{log::Log, map::Map, register::Register};
+use crate::models::transactions::{ListAppend, RwRegister};
+use crate::models::{bank, counter, kafka, lock, log, map, queue, register, set};
+use crate::promises::Promised;
 use crate::rules::{NO_ERROR, NO_ESCAPE, NO_EXIT, NO_HANG, NO_PANIC};
 use crate::scenario::Source;
 use crate::script::{Main, Phase, Script};
-use crate::system::{NewClient, NoModel, Shape, System, Workload, workload};
+use crate::system::{NewClient, Shape, System};
 use crate::system_file::command;
+use crate::workload::{NO_MODEL, Opaque, Workload, workload};
 use crate::{FileSystem, Role};
 
 /// Reads a system file. `settings` replace the values of its variables.
@@ -24,11 +27,11 @@ pub(super) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Te
     let text =
         read_text(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
     let file = SystemFile::parse(path, &text, &settings).map_err(|error| error.to_string())?;
-    let model: &dyn Workload = match file.clients.as_ref().map(|it| it.model) {
-        None => &NoModel,
-        Some("register") => workload::<Register>(),
-        Some("log") => workload::<Log>(),
-        Some(_) => workload::<Map>(),
+    let (model, promises) = match &file.clients {
+        None => (&NO_MODEL as _, Promised::default()),
+        Some(clients) => {
+            model(clients).map_err(|error| format!("{}: in [clients]: {error}", clients.place))?
+        }
     };
     let (roles, clients) =
         (file.roles.into_iter().map(role).collect(), file.clients.as_ref().map(|it| it.count));
@@ -38,6 +41,7 @@ pub(super) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Te
     system.probes = file.probes.into_iter().map(|name| &*name.leak()).collect();
 
     let rules = &mut system.rules;
+    rules.promises = promises;
     let checks = [
         ("errors", NO_ERROR),
         ("escapes", NO_ESCAPE),
@@ -59,6 +63,37 @@ pub(super) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Te
     test.unused_variables = file.unused_variables;
     test.file_system = Some(if file.is_posix { FileSystem::Posix } else { FileSystem::Journalled });
     Ok(test)
+}
+
+fn model(clients: &file::Clients) -> Result<(&'static dyn Workload, Promised), String> {
+    let model = match clients.model {
+        "map" => workload::<map::Map>(),
+        "register" => workload::<register::Register>(),
+        "log" => workload::<log::Log>(),
+        "list-append" => workload::<ListAppend>(),
+        "rw-register" => workload::<RwRegister>(),
+        "set" => workload::<set::Set>(),
+        "counter" => workload::<counter::Counter>(),
+        "bank" => workload::<bank::Bank>(),
+        "queue" => workload::<queue::Queue>(),
+        "lock" => workload::<lock::Lock>(),
+        "kafka" => workload::<kafka::Kafka>(),
+        _ => Box::leak(Box::new(Opaque {
+            reads: clients.reads.clone(),
+            final_ops: clients.final_ops.clone(),
+        })),
+    };
+    for op in &clients.final_ops {
+        model.describe(op).map_err(|error| format!("`final` has {op}: {error}"))?;
+    }
+    let promises = Promised {
+        isolation: clients.isolation.clone(),
+        assume: clients.assume.clone(),
+        stale_reads_ns: clients.stale_reads_ns,
+        lost_writes_ns: clients.lost_writes_ns,
+    };
+    promises.parse(model.kind())?;
+    Ok((model, promises))
 }
 
 fn role(file::Role { name, nodes, joins_after_ns, program, ready, .. }: file::Role) -> Role {

@@ -3,6 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `runner` | runs jobs in child processes |
+//! | `from_file`, `generator` | turn a system file into a test, and run its generator |
 //! | `sequence` | finds one of several simulations in a test |
 //! | `sweep`, `seed_runs` | run seeds and crash points, with the driver of `mettle-sweep` |
 //! | `sweep_command` | the commands `sweep` and `merge` |
@@ -22,6 +23,7 @@ mod divergence;
 mod export;
 mod failure;
 mod from_file;
+mod generator;
 mod groups;
 mod profile;
 mod runner;

@@ -70,7 +70,7 @@ impl<'a> SeedRuns<'a> {
     }
 
     fn report_of(&self, seed: u64, crash_point: Option<&str>) -> String {
-        let mut name = self.runner.plan(seed).0;
+        let mut name = self.runner.report_name(seed);
         name.extend(crash_point.map(|point| format!("-{point}")));
         self.runner.directory.join(name).display().to_string()
     }
@@ -165,7 +165,10 @@ impl<'a> SeedRuns<'a> {
 
 impl Subject for SeedRuns<'_> {
     fn run(&self, _: usize, seed: u64, is_repeated: bool) -> RunRecord {
-        let (_, plan) = self.runner.plan(seed);
+        let plan = match self.runner.plan(seed) {
+            Ok(plan) => plan,
+            Err(error) => return self.record(seed, Outcome::Error(error)),
+        };
         if self.runner.test.search.crash_points == 0 {
             return self.one(plan, None, is_repeated);
         }
@@ -218,7 +221,7 @@ impl Subject for SeedRuns<'_> {
         // A system file is the whole test, and a Rust test is part of its program.
         let file = if rules.settings.is_some() { read(program.test.as_ref())? } else { Vec::new() };
         let options = (&rules.settings, &rules.known, rules.file_system, test.search.crash_points);
-        let inputs = serde_json::to_vec(&(digest(&file), self.runner.plan(0).1, options));
+        let inputs = serde_json::to_vec(&(digest(&file), self.runner.plan(0)?, options));
         let inputs = digest(&inputs.map_err(|error| error.to_string())?);
         Ok(Identity {
             build: digest(&read(&program.path)?),

@@ -20,7 +20,7 @@ use super::cause::{fired_faults, signature};
 use super::failure::{describe, wanted};
 use super::runner::Runner;
 use super::{Failure, Problem, say};
-use crate::check::LINEARIZABILITY;
+use crate::check::OF_HISTORY;
 use crate::holds;
 use crate::job::Judged;
 use crate::rules::{ALWAYS, NO_HANG, NO_PANIC};
@@ -90,8 +90,8 @@ impl Runs<'_> {
         let (system, original, check) =
             (&self.runner.test.system, self.original, self.bucket.checker.as_str());
         // Fewer nodes may lack a quorum, a copy or a peer that the test names.
-        let may_lose_nodes =
-            !system.has_own_checks() && [LINEARIZABILITY, NO_PANIC, ALWAYS].contains(&check);
+        let may_lose_nodes = !system.has_own_checks()
+            && (OF_HISTORY.contains(&check) || [NO_PANIC, ALWAYS].contains(&check));
         let leaves_time = plan.converge_ns == original.converge_ns
             && (check != NO_HANG || plan.duration_ns == original.duration_ns);
         require_topology(system, plan.members, plan.duration_ns).is_ok()

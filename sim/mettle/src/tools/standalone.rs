@@ -117,8 +117,8 @@ impl Runner {
         self.warn();
         let own = if let Plans::Saved(plan) = &self.plans { plan.seed } else { 0 };
         let seed = seed.unwrap_or(own);
-        let (name, plan) = self.plan(seed);
-        let report = self.directory.join(name);
+        let plan = self.plan(seed).map_err(Problem::Error)?;
+        let report = self.directory.join(self.report_name(seed));
         let judged = self.report(plan, &report)?;
         let Some(finding) = judged.verdict.findings.first() else {
             let mut summary = Summary::new(self)?;

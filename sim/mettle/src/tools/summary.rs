@@ -12,6 +12,7 @@ use mettle_reports::verdict::{NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::fault;
 use mettle_sweep::driver::Objection;
 use mettle_sweep::known;
+use mettle_workloads::Tolerated;
 
 use super::runner::{Plans, Runner};
 use super::{Problem, Test};
@@ -20,7 +21,7 @@ use crate::verdict::{
     ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, PUBLISHED, RESTARTS, SYNCS,
     THREAD_SWITCHES, WAIVED,
 };
-use crate::{fault_list, scenario};
+use crate::{fault_list, promises, scenario};
 
 /// Maximum number of sites other than `sometimes!` that are listed as never reached.
 const SHOWN_SITES: usize = 5;
@@ -74,6 +75,8 @@ pub struct Summary {
     /// How the user gets the families of fault that were not drawn. `None` if the plan is not drawn from a list.
     draws_all: Option<&'static str>,
     holds: u64,
+    /// What the system's weaker promises have allowed.
+    allowed: Tolerated,
     planned_faults: u64,
     /// How often each planned kind of fault has fired.
     fired: BTreeMap<String, u64>,
@@ -138,6 +141,7 @@ impl Summary {
         self.seconds += verdict.sim_seconds;
         self.operations += verdict.operations.ok;
         self.holds += seen(HOLDS);
+        promises::add(&mut self.allowed, &verdict.seen);
         self.syncs += seen(SYNCS);
         self.bytes_sent += seen(BYTES_SENT);
         self.switches += seen(THREAD_SWITCHES);
@@ -291,6 +295,9 @@ impl fmt::Display for Summary {
         }
         if let Some(not_drawn) = self.not_drawn() {
             write!(f, "; {not_drawn}")?;
+        }
+        if self.allowed != Tolerated::default() {
+            write!(f, "; allowed: {}", self.allowed)?;
         }
         if let Some(excuses) = mettle_excuses::listed(&self.excuses) {
             write!(f, "; excused: {excuses}")?;

@@ -158,17 +158,35 @@ impl Runner {
         }
     }
 
-    /// Returns the name of a seed's report, and its plan.
-    pub(super) fn plan(&self, seed: u64) -> (String, Plan) {
+    /// Returns the name of a seed's report.
+    pub(super) fn report_name(&self, seed: u64) -> String {
         match &self.plans {
-            Plans::Drawn(scenario) => {
-                let mut plan = planner::plan(scenario, seed, &self.test.system);
-                if self.test.holds_threads {
-                    holds::enable(&mut plan);
-                }
-                (format!("seed-{seed}"), plan)
-            }
-            Plans::Saved(plan) => (format!("plan-seed-{seed}"), Plan { seed, ..Plan::clone(plan) }),
+            Plans::Drawn(_) => format!("seed-{seed}"),
+            Plans::Saved(_) => format!("plan-seed-{seed}"),
         }
+    }
+
+    /// Returns the plan of a seed. It fails only if a generator does.
+    pub(super) fn plan(&self, seed: u64) -> Result<Plan, String> {
+        let scenario = match &self.plans {
+            Plans::Drawn(scenario) => scenario,
+            Plans::Saved(plan) => return Ok(Plan { seed, ..Plan::clone(plan) }),
+        };
+        let system = &self.test.system;
+        let mut plan = planner::plan(scenario, seed, system);
+        if let Some(generator) =
+            system.client_programs().and_then(|clients| clients.generator.as_ref())
+        {
+            super::generator::fill(generator, system.workload, &mut plan).map_err(|problem| {
+                format!(
+                    "seed {seed} has no plan: the generator `{}` {problem}",
+                    generator.command.join(" ")
+                )
+            })?;
+        }
+        if self.test.holds_threads {
+            holds::enable(&mut plan);
+        }
+        Ok(plan)
     }
 }

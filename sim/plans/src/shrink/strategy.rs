@@ -16,8 +16,8 @@ use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use super::part::{
     BackgroundTraffic, Clients, FaultTimes, Faults, Gaps, LateSteps, RequestOptions, Settings,
-    Skipped, Steps, UnfiredFaults, UnpinnedFaults, Watches, defaults, fault_ids, history_end_ns,
-    idle, is_late, recent, shown_by, sparse, until, without,
+    Skipped, Steps, TransactionSteps, UnfiredFaults, UnpinnedFaults, Watches, defaults, fault_ids,
+    history_end_ns, idle, is_late, recent, shown_by, sparse, until, without,
 };
 use super::search::{Number, Part, Search, Smallest, Stop};
 
@@ -220,6 +220,7 @@ fn rounds(search: &mut Search<'_>, bucket: &Bucket, mut most: usize) -> Result<(
         search.thin(&LateSteps, most)?;
         search.thin(&Clients, most)?;
         search.thin(&Steps, most)?;
+        search.thin(&TransactionSteps, most)?;
         search.thin(&Watches, most)?;
         search.thin(&Skipped, most)?;
         search.thin(&BackgroundTraffic, most)?;

@@ -5,6 +5,7 @@ mod late_steps;
 mod options;
 mod settings;
 mod time;
+mod transactions;
 mod workload;
 
 pub(super) use faults::{Faults, UnfiredFaults, UnpinnedFaults};
@@ -15,4 +16,5 @@ pub use settings::defaults;
 pub(super) use settings::{BackgroundTraffic, Settings};
 pub use time::until;
 pub(super) use time::{FaultTimes, Gaps, shown_by};
+pub(super) use transactions::TransactionSteps;
 pub(super) use workload::{Clients, Skipped, Steps, Watches, recent, sparse};
