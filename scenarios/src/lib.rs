@@ -10,6 +10,8 @@ mod executable_probes;
 pub mod fault;
 pub mod file;
 pub mod invocation;
+#[doc(hidden)]
+pub mod names;
 pub mod needs;
 pub mod number;
 pub mod plan;

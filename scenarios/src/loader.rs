@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use crate::error::LoadError;
+use crate::names::{Names, RoleTarget};
 use crate::plan::Plan;
 use crate::reader::Layers;
 use crate::scenario::{Scenario, name_of, read, text_of};
@@ -41,16 +42,41 @@ impl<'a> Loader<'a> {
 
     /// Parses a scenario from its text. `file` is the name to show in errors.
     pub fn parse(&self, file: &str, name: &str, text: &str) -> Result<Scenario, LoadError> {
+        self.parse_with_names(file, name, text, Names::default()).map(|(scenario, _)| scenario)
+    }
+
+    /// Like [`Loader::load`], for a scenario that may use a test's own names.
+    #[doc(hidden)]
+    pub fn load_with_names(
+        &self,
+        path: &Path,
+        names: Names,
+    ) -> Result<(Scenario, Vec<RoleTarget>), LoadError> {
+        self.parse_with_names(&path.display().to_string(), &name_of(path), &text_of(path)?, names)
+    }
+
+    /// Like [`Loader::parse`], for a scenario that may use a test's own names.
+    #[doc(hidden)]
+    pub fn parse_with_names(
+        &self,
+        file: &str,
+        name: &str,
+        text: &str,
+        names: Names,
+    ) -> Result<(Scenario, Vec<RoleTarget>), LoadError> {
         let mut layers = Layers::load(file, text, &crate::file::read_text)?;
+        layers.names = names;
         if let Some((file, text)) = self.overrides {
             layers.add_overrides(file, text);
         }
-        let mut further_keys = &[][..];
+        let mut further_keys = Vec::new();
         if let Some(text) = self.system_defaults {
             layers.add_defaults("the defaults of a system file", text);
-            further_keys = &crate::system::KEYS;
+            further_keys = crate::system::keys();
         }
-        read((&layers, further_keys), self.probes, self.members_max, name, None, |_| Ok(()))
+        let scenario =
+            read((&layers, &further_keys), self.probes, self.members_max, name, None, |_| Ok(()))?;
+        Ok((scenario, layers.merged_with_targets()?.1))
     }
 
     /// Parses a plan, as [`Plan::parse`] does.

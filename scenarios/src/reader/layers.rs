@@ -10,6 +10,7 @@ use toml::de::{DeTable, DeValue};
 
 use crate::error::{Diagnostic, LoadError};
 use crate::file::FOLDER;
+use crate::names::{Names, RoleTarget};
 
 /// The maximum number of files in a chain of `extends`.
 const LAYERS_MAX: usize = 8;
@@ -18,7 +19,10 @@ const LAYERS_MAX: usize = 8;
 pub(crate) type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<String>;
 
 /// A scenario file, followed by the files that it extends.
-pub(crate) struct Layers(Vec<Layer>);
+pub(crate) struct Layers {
+    files: Vec<Layer>,
+    pub(crate) names: Names,
+}
 
 struct Layer {
     file: String,
@@ -43,7 +47,7 @@ impl Layers {
             next = layer.base(layers.len() + 1, read)?;
             layers.push(layer);
         }
-        Ok(Layers(layers))
+        Ok(Layers { files: layers, names: Names::default() })
     }
 
     /// Adds keys that replace those of all files.
@@ -57,22 +61,28 @@ impl Layers {
     }
 
     fn add(&mut self, file: &str, text: &str, overrides: bool) {
-        let offset = self.0.last().map_or(0, |last| last.padded.len() + 1);
+        let offset = self.files.last().map_or(0, |last| last.padded.len() + 1);
         let padded = " ".repeat(offset) + text;
-        self.0.push(Layer { file: file.to_owned(), padded, offset, overrides });
+        self.files.push(Layer { file: file.to_owned(), padded, offset, overrides });
     }
 
     /// Returns the top-level table, in which each file overrides those that it extends.
     pub(crate) fn merged(&self) -> Result<DeTable<'_>, LoadError> {
-        let mut table = self.0[0].parse()?;
-        for layer in &self.0[1..] {
+        self.merged_with_targets().map(|(table, _)| table)
+    }
+
+    /// Also returns the targets that name a role.
+    pub(crate) fn merged_with_targets(&self) -> Result<(DeTable<'_>, Vec<RoleTarget>), LoadError> {
+        let mut table = self.files[0].parse()?;
+        for layer in &self.files[1..] {
             let mut base = layer.parse()?;
             if layer.overrides {
                 std::mem::swap(&mut table, &mut base);
             }
             inherit(&mut table, base);
         }
-        Ok(table)
+        let targets = self.names.replace(&mut table);
+        Ok((table, targets))
     }
 
     /// Returns the keys of all files, down to the second level.
@@ -95,15 +105,15 @@ impl Layers {
 
     /// Returns the text of all files.
     pub(crate) fn text(&self) -> String {
-        self.0.iter().map(|layer| &layer.padded[layer.offset..]).collect()
+        self.files.iter().map(|layer| &layer.padded[layer.offset..]).collect()
     }
 
     pub(super) fn is_inherited(&self, span: &Range<usize>) -> bool {
-        self.0.get(1).is_some_and(|base| base.offset <= span.start)
+        self.files.get(1).is_some_and(|base| base.offset <= span.start)
     }
 
     pub(super) fn complain(&self, span: Range<usize>, problem: String) -> Diagnostic {
-        let layer = self.0.iter().rfind(|layer| layer.offset <= span.start);
+        let layer = self.files.iter().rfind(|layer| layer.offset <= span.start);
         layer.expect("the first offset is 0").complain(span, problem)
     }
 }

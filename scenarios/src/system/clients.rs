@@ -4,9 +4,10 @@ use std::path::PathBuf;
 
 use serde_json::Value as Json;
 
-use super::{Context, Program, ReadProgram, Role, limit, place};
+use super::{Context, Program, ReadProgram, Role, place};
 use crate::error::LoadError;
 use crate::reader::Section;
+use crate::time::{SECOND, parse_ns};
 
 const CUSTOM: &str = "custom";
 const MODELS: [&str; 12] = [
@@ -110,8 +111,8 @@ impl Clients {
             place: place(table),
             isolation: table.string("isolation")?.map(|level| context.fill(level.value)),
             assume: table.texts("assume")?.map(filled).unwrap_or_default(),
-            stale_reads_ns: limit(table, "stale_reads")?,
-            lost_writes_ns: limit(table, "lost_writes")?,
+            stale_reads_ns: tolerance(table, "stale_reads", context)?,
+            lost_writes_ns: tolerance(table, "lost_writes", context)?,
             generator: generator
                 .map(|command| Generator { command, directory: context.directory.clone() }),
             checker: program.sibling("checker", table, context)?,
@@ -145,4 +146,15 @@ fn model(table: &Section<'_>, context: &Context) -> Result<&'static str, LoadErr
         return Err(complaint.remedy("remove it").into());
     }
     Ok(model)
+}
+
+/// Reads a time that may be a variable. Zero means that nothing is tolerated.
+fn tolerance(table: &Section<'_>, key: &str, context: &Context) -> Result<Option<u64>, LoadError> {
+    let Some(text) = table.string(key)? else { return Ok(None) };
+    let problem = match parse_ns(&context.fill(text.value)) {
+        Ok(ns) if ns <= 3600 * SECOND => return Ok(Some(ns).filter(|ns| *ns > 0)),
+        Ok(_) => format!("`{key}` is out of range"),
+        Err(problem) => problem,
+    };
+    Err(table.reject(&text, problem, "write a time of at most an hour, such as \"2s\""))
 }

@@ -1,5 +1,6 @@
 //! System files: scenarios that also say which programs run. `docs/any-program.md` describes their keys.
 
+mod action;
 mod clients;
 mod program;
 
@@ -11,12 +12,13 @@ use crate::error::LoadError;
 use crate::reader::{Layers, Section, Source, TOP_LEVEL};
 use crate::scenario::check_top_level;
 use crate::time::SECOND;
+pub use action::{Action, Place};
 pub use clients::{Clients, Generator};
 use program::MACHINE_KEYS;
 pub use program::Program;
 
-/// The keys that a system file has besides those of a scenario.
-pub const KEYS: [&str; 13] = [
+/// Some of the keys that a system file has besides those of a scenario. [`keys`] has all.
+pub const KEYS: [&str; 12] = [
     "role",
     "clients",
     "script",
@@ -29,12 +31,16 @@ pub const KEYS: [&str; 13] = [
     "date",
     "recover_within",
     "stop_within",
-    "holds",
 ];
 /// What `allow` may list.
 pub const WAIVERS: [&str; 6] = ["errors", "escapes", "exits", "hangs", "panics", "standbys"];
 /// The placeholders that differ between hosts.
 const OF_HOST: [&str; 3] = ["id", "name", "ip"];
+
+/// Returns the keys that a system file has besides those of a scenario.
+pub fn keys() -> Vec<&'static str> {
+    [&KEYS[..], &["holds", "action"]].concat()
+}
 
 /// What a system file says besides its scenario.
 #[derive(Clone, Debug)]
@@ -46,6 +52,8 @@ pub struct SystemFile {
     pub clients: Option<Clients>,
     /// The scripts of all phases.
     pub scripts: Vec<Script>,
+    /// The operator's steps.
+    pub actions: Vec<Action>,
     /// The kinds of faults that each seed draws from. It is `None` if the file does not mention faults at all.
     pub faults: Option<Vec<String>>,
     /// Some of the [`WAIVERS`].
@@ -80,6 +88,20 @@ pub struct Role {
     pub program: Program,
     /// How to tell that one serves.
     pub ready: Option<Readiness>,
+    /// How to tell that one leads.
+    pub leader: Option<Leadership>,
+}
+
+/// How to tell that a node leads. It has either lines or a program.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Leadership {
+    /// The node begins to lead when it prints one of these texts.
+    pub lines: Vec<String>,
+    /// It no longer does when it prints one of these.
+    pub until: Vec<String>,
+    /// It leads while this succeeds on another host.
+    pub program: Option<Program>,
 }
 
 /// A node is ready once all of these hold.
@@ -98,8 +120,10 @@ pub struct Readiness {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Script {
-    /// `setup`, `traffic` or `final`.
+    /// `setup`, `traffic`, `final` or `restart`.
     pub phase: &'static str,
+    /// The role on whose nodes it runs, if it has no host of its own.
+    pub on: Option<String>,
     /// Its name in messages.
     pub name: String,
     /// Its file and line.
@@ -154,7 +178,7 @@ impl SystemFile {
             0..0,
             &table,
         );
-        check_top_level(root, &KEYS)?;
+        check_top_level(root, &keys())?;
         let directory = std::path::absolute(path).unwrap_or_default().with_file_name("");
         let variables = variables(root, settings)?;
         let unused = RefCell::new(variables.keys().cloned().collect());
@@ -164,26 +188,31 @@ impl SystemFile {
             table.only(&MACHINE_KEYS)?;
             machine = machine.with_machine(&table, context)?;
         }
-        let program = |table: &Section<'_>, keys: &[&str]| {
-            table.only(&[keys, &["command"], &MACHINE_KEYS].concat())?;
-            machine.clone().with_machine(table, context)?.with_command(table, context)
-        };
+        let program = |table: &Section<'_>, keys: &[&str]| machine.read(table, keys, context);
         let roles = root.sections("role")?.into_iter().map(|it| role(&it, &program, context));
-        let roles: Vec<Role> = roles.collect::<Result<_, _>>()?;
+        let mut roles: Vec<Role> = roles.collect::<Result<_, _>>()?;
         if roles.is_empty() {
             return Err(root
                 .complain("role", "the file has no `[[role]]`")
                 .remedy("add one, with a `command`")
                 .into());
         }
-        let clients = root
-            .section("clients", "[clients]")?
-            .map(|table| Clients::read(&table, &program, &roles, context));
-        let scripts = root.sections("script")?.into_iter().map(|it| script(&it, &program));
+        let clients = root.section("clients", "[clients]")?;
+        let clients =
+            clients.map(|table| Clients::read(&table, &program, &roles, context)).transpose()?;
+        let scripts = root
+            .sections("script")?
+            .into_iter()
+            .map(|table| script(&table, &machine, &mut roles, context));
+        let scripts = scripts.collect::<Result<_, _>>()?;
+        let actions = root.sections("action")?.into_iter();
+        let actions = actions.map(|table| Action::read(&table, &machine, &mut roles, context));
+        let actions: Vec<Action> = actions.collect::<Result<_, _>>()?;
         let has_own_faults = root.has("swarm") || root.has("fault");
         Ok(SystemFile {
-            clients: clients.transpose()?,
-            scripts: scripts.collect::<Result<_, _>>()?,
+            clients,
+            scripts,
+            actions,
             roles,
             faults: root.texts("faults")?.or(has_own_faults.then(Vec::new)),
             allowed: allowed(root)?,
@@ -235,7 +264,7 @@ fn role(
     program: ReadProgram<'_>,
     context: &Context,
 ) -> Result<Role, LoadError> {
-    let program = program(table, &["name", "nodes", "joins_after", "ready"])?;
+    let program = program(table, &["name", "nodes", "joins_after", "ready", "leader"])?;
     let ready = table.section("ready", "`ready`")?.map(|ready| {
         let keys = ["port", "line", "command"];
         ready.only(&keys)?;
@@ -255,7 +284,10 @@ fn role(
             program: program.sibling("command", &ready, context)?,
         })
     });
+    let leader =
+        table.section("leader", "`leader`")?.map(|leader| leadership(&leader, &program, context));
     Ok(Role {
+        leader: leader.transpose()?,
         name: if table.has("name") { table.required("name")? } else { "node".to_owned() },
         nodes: table.number("nodes", 1..=128)?.unwrap_or(1) as u32,
         joins_after_ns: table.time("joins_after")?.unwrap_or(0),
@@ -264,16 +296,85 @@ fn role(
     })
 }
 
-fn script(table: &Section<'_>, program: ReadProgram<'_>) -> Result<Script, LoadError> {
-    let program = program(table, &["phase", "name"])?;
-    let phase = table.word("phase", &["setup", "traffic", "final"].map(|it| (it, it)))?;
-    let missing = || {
+fn leadership(
+    table: &Section<'_>,
+    machine: &Program,
+    context: &Context,
+) -> Result<Leadership, LoadError> {
+    table.only(&["line", "until", "command"])?;
+    let lines = |key: &str| {
+        let lines = if table.has(key) && !table.is_list(key) {
+            Some(vec![table.required(key)?])
+        } else {
+            table.texts(key)?
+        };
+        Ok::<Vec<_>, LoadError>(lines.iter().flatten().map(|line| context.fill(line)).collect())
+    };
+    let leadership = Leadership {
+        lines: lines("line")?,
+        until: lines("until")?,
+        program: machine.sibling("command", table, context)?,
+    };
+    let has_empty_line = leadership.lines.iter().chain(&leadership.until).any(String::is_empty);
+    let is_by_lines = !leadership.lines.is_empty();
+    if has_empty_line
+        || is_by_lines == leadership.program.is_some()
+        || !is_by_lines && table.has("until")
+    {
+        let complaint = table.complain("line", "`leader` needs either a `line` or a `command`");
+        return Err(complaint
+            .remedy("write one of them; a line may have `until`, and neither may be empty")
+            .into());
+    }
+    Ok(leadership)
+}
+
+/// Returns the first role with the name under `key`, if the table has that key.
+fn role_under<'r>(
+    key: &str,
+    table: &Section<'_>,
+    roles: &'r [Role],
+) -> Result<Option<&'r Role>, LoadError> {
+    let Some(word) = table.string(key)? else { return Ok(None) };
+    let names: Vec<&str> = roles.iter().map(|role| role.name.as_str()).collect();
+    let role = roles.iter().find(|role| role.name == word.value);
+    role.map(Some).ok_or_else(|| table.unknown_word("role", &word, &names))
+}
+
+/// Gives the nodes of a role the mounts and files of a program that runs beside their own.
+fn share_machine(roles: &mut [Role], name: &str, program: &Program) {
+    for role in roles.iter_mut().filter(|role| role.name == name) {
+        role.program.add_missing_files(program);
+    }
+}
+
+fn script(
+    table: &Section<'_>,
+    machine: &Program,
+    roles: &mut [Role],
+    context: &Context,
+) -> Result<Script, LoadError> {
+    let on = role_under("on", table, roles)?;
+    let program =
+        on.map_or(machine, |role| &role.program).read(table, &["phase", "name", "on"], context)?;
+    let on = on.map(|role| role.name.clone());
+    let phases = ["setup", "traffic", "final", "restart"].map(|phase| (phase, phase));
+    let phase = table.word("phase", &phases)?.ok_or_else(|| {
         table
             .complain("phase", "`phase` is missing in [[script]]")
-            .remedy("add \"setup\", \"traffic\" or \"final\"")
-    };
+            .remedy("add \"setup\", \"traffic\", \"final\" or \"restart\"")
+    })?;
+    match (&on, phase) {
+        (None, "restart") => {
+            let complaint = table.complain("phase", "the phase \"restart\" runs on a node's disk");
+            return Err(complaint.remedy("add `on = \"ROLE\"`").into());
+        }
+        (None, _) | (_, "restart") => {}
+        (Some(role), _) => share_machine(roles, role, &program),
+    }
     Ok(Script {
-        phase: phase.ok_or_else(missing)?,
+        phase,
+        on,
         name: if table.has("name") { table.required("name")? } else { program.command[0].clone() },
         place: place(table),
         program,

@@ -44,6 +44,26 @@ impl Program {
         }
     }
 
+    /// Reads a table's program, whose machine begins as this one. It rejects all further keys but `keys`.
+    pub(super) fn read(
+        &self,
+        table: &Section<'_>,
+        keys: &[&str],
+        context: &Context,
+    ) -> Result<Program, LoadError> {
+        table.only(&[keys, &["command"], &MACHINE_KEYS].concat())?;
+        self.clone().with_machine(table, context)?.with_command("command", table, context)
+    }
+
+    /// Adds the mounts and files of `other` at the paths that this lacks.
+    #[doc(hidden)]
+    pub fn add_missing_files(&mut self, other: &Program) {
+        self.mounts =
+            other.mounts.clone().into_iter().chain(std::mem::take(&mut self.mounts)).collect();
+        self.files =
+            other.files.clone().into_iter().chain(std::mem::take(&mut self.files)).collect();
+    }
+
     /// Adds what the [`MACHINE_KEYS`] of a table say.
     pub(super) fn with_machine(
         mut self,
@@ -77,15 +97,6 @@ impl Program {
         Ok(self)
     }
 
-    /// Sets the `command` of a table. A word that names a file beside the system file gets a mount.
-    pub(super) fn with_command(
-        self,
-        table: &Section<'_>,
-        context: &Context,
-    ) -> Result<Program, LoadError> {
-        self.with_command_under("command", table, context)
-    }
-
     /// Returns the same machine with the command under another key, if the table has that.
     pub(super) fn sibling(
         &self,
@@ -93,10 +104,11 @@ impl Program {
         table: &Section<'_>,
         context: &Context,
     ) -> Result<Option<Program>, LoadError> {
-        table.has(key).then(|| self.clone().with_command_under(key, table, context)).transpose()
+        table.has(key).then(|| self.clone().with_command(key, table, context)).transpose()
     }
 
-    fn with_command_under(
+    /// Sets the command under `key`. A word that names a file beside the system file gets a mount.
+    fn with_command(
         mut self,
         key: &str,
         table: &Section<'_>,

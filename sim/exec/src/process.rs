@@ -3,7 +3,7 @@
 //! A host has one CPU. It never advances the time itself: before a call is served, the future sleeps for the time
 //! that the thread has used. So the world is never behind a clock reading that could affect it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,8 +18,10 @@ use mettle_ptrace::Guest;
 use mettle_world::host::{self, Host};
 
 use crate::breakpoints::{Breakpoints, Function};
+use crate::command::Command;
 use crate::freeze::{Request, ThreadFreeze};
 use crate::guest::{Caller, NewThread, Pause, Space, Traced, mix};
+use crate::start::{self, Loader};
 use crate::thread::{self, End};
 
 /// The size of a coroutine's stack, on which the kernel and the command's callbacks run.
@@ -87,6 +89,8 @@ pub struct Process {
     /// `None` once it has ended.
     traced: Option<Rc<Traced>>,
     threads: BTreeMap<ThreadId, Running>,
+    /// The processes that [`Process::visit`] has started, until they end.
+    visitors: BTreeSet<ProcessId>,
     /// The thread that has the CPU, and the monotonic clock's reading at which it continues (ns).
     current: Option<(ThreadId, u64)>,
     /// The thread that was drawn last.
@@ -121,6 +125,7 @@ impl Process {
             owner,
             traced,
             threads,
+            visitors: BTreeSet::new(),
             current: None,
             latest: main,
             record_ns: 0,
@@ -136,6 +141,32 @@ impl Process {
     #[doc(hidden)]
     pub fn latest_thread(&self) -> ThreadId {
         self.latest
+    }
+
+    /// Starts another program on this host, which shares its files, mounts and callbacks. Only the path, arguments,
+    /// environment and user of `command` apply. A notice reports its end, with the id that this returns.
+    #[doc(hidden)]
+    pub fn visit(&mut self, command: Command) -> io::Result<ProcessId> {
+        let mut program = command.program;
+        let path = program.path.to_string_lossy().into_owned();
+        let (id, main) = self.kernel.lock().add_visitor(self.id, program.user);
+        let traced = self.traced().clone();
+        let loader = Loader(&traced.view);
+        let mut sys = self.kernel.enter(main, &loader);
+        program.seed = sys.schedule(id).below(u64::MAX);
+        let guest = start::load_inside(&mut sys, &path, &program, &traced.view);
+        drop(sys);
+        let guest =
+            guest.map_err(|reason| io::Error::other(format!("cannot run {path:?}: {reason}")))?;
+        let registers = mettle_ptrace::ThreadId::MAIN;
+        self.add_thread(NewThread {
+            id: main,
+            space: Space::new(guest),
+            registers,
+            exit_word: Arg::NULL,
+        });
+        self.visitors.insert(id);
+        Ok(id)
     }
 
     /// Sends SIGTERM.
@@ -336,6 +367,9 @@ impl Process {
         let is_sidecar = kernel.is_beside_leader(process)
             && child.started_ns + SIDECAR_NS <= kernel.clocks.now_ns();
         match status {
+            _ if self.visitors.remove(&process) => {
+                self.traced().notify(Notice::VisitorEnded(process, status));
+            }
             ExitStatus::Signal(signal) if CRASHES.contains(&signal) => {
                 self.traced().notify(Notice::Crash(child.name(), signal));
             }

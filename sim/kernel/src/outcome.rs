@@ -47,6 +47,9 @@ pub enum Notice<'a> {
     /// A process with this name has run beside the first of its host for a while, and has exited with an error.
     #[doc(hidden)]
     SidecarFailed(&'a str),
+    /// A process that was started on a running host has ended. These are its id and its status.
+    #[doc(hidden)]
+    VisitorEnded(usize, ExitStatus),
     /// A thread waits in a loop that counts its turns, which ends the run. These are an address in it, and the code there.
     #[doc(hidden)]
     CountingLoop([u64; 2]),

@@ -179,6 +179,24 @@ impl World {
         self.start_command(host, move || Command { reads_requests: true, ..command });
     }
 
+    /// Starts a further program on `host`, with the mounts and files of its first process. Returns its id, which
+    /// [`Notice::VisitorEnded`] repeats, or `None` unless that first process is a command or isolated.
+    #[doc(hidden)]
+    pub fn start_visitor(
+        &self,
+        host: Host,
+        command: impl FnOnce() -> Command + Send + 'static,
+    ) -> Option<usize> {
+        let leader = backend::lock().running_on(host).filter(|id| traced::contains(*id))?;
+        Some(traced::visit(leader, command))
+    }
+
+    /// Kills a [visitor](World::start_visitor) that still runs.
+    #[doc(hidden)]
+    pub fn kill_visitor(&self, id: usize) {
+        in_kernel(|sys| sys.signal_process(id, libc::SIGKILL)).expect("SIGKILL stops no process");
+    }
+
     /// Writes to the standard input of the [client](World::start_client) on `host`. Returns false unless it all fits.
     pub fn send_request(&self, host: Host, text: &str) -> bool {
         in_kernel(|sys| {

@@ -54,6 +54,7 @@
 //!
 //! Requires Linux with glibc. `docs/any-system.md` in Mettle's repository is the manual.
 
+mod action;
 mod check;
 mod client;
 mod condition;
@@ -88,6 +89,7 @@ mod tools;
 mod verdict;
 mod workload;
 
+pub use action::Action;
 pub use client::{Answer, Client, Engine, Error};
 #[doc(inline)]
 pub use mettle_libc::Command;

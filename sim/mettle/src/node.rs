@@ -19,6 +19,7 @@ pub(crate) trait Harness: Send + Sync {
     fn joins_later(&self, member: Member) -> bool;
     fn has_joined(&self, member: Member) -> bool;
     fn is_stopping(&self, member: Member) -> bool;
+    fn last_restart(&self, member: Member) -> Option<&'static str>;
     fn publish(&self, member: Member, key: &'static str, json: String);
     /// Ends the test without a verdict, because it uses the API wrongly.
     fn misuse(&self, problem: String) -> !;
@@ -76,6 +77,11 @@ impl Node {
     /// Returns false until a node that joins later has first started.
     pub fn has_joined(&self) -> bool {
         self.harness.has_joined(self.member)
+    }
+
+    /// Returns the name of the latest [restart](crate::Action::restart) that has affected the node.
+    pub fn last_restart(&self) -> Option<&'static str> {
+        self.harness.last_restart(self.member)
     }
 
     /// Returns the directory on the node's simulated disk. It exists, and is the working directory.

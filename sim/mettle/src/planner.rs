@@ -2,8 +2,10 @@
 
 use std::ops::Range;
 
+use mettle_plans::planner::{rule_of, step_of};
 use mettle_probes::hook::Kind;
-use mettle_scenarios::fault::{self, DiskFault, Fault, ProcessFault, Trigger};
+use mettle_scenarios::fault::{self, DiskFault, Fault, Group, Link, ProcessFault, Target, Trigger};
+use mettle_scenarios::names::RoleTarget;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
@@ -11,11 +13,10 @@ use mettle_scenarios::{Loader, Plan, Scenario};
 use mettle_world::stream::Streams;
 use serde_json::Value;
 
-use crate::fault_list::require_supported;
 use crate::scenario::{NODES_MAX, PROBES, names_of, probes, require_topology};
 use crate::schedule::{append_quiet, prepend_quiet, steady_ns};
 use crate::system::System;
-use crate::{Draw, Role, holds};
+use crate::{Draw, Role, action, holds};
 
 /// The clients slow down so that a quiet period has at most about this many operations.
 const QUIET_STEPS: u64 = 1000;
@@ -57,14 +58,48 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
     let (ok_operations, faults_fired) =
         (floor.ok_operations.unwrap_or(0), floor.faults_fired.unwrap_or(0));
     plan.floor = Floor { ok_operations, faults_fired, ..Floor::default() };
-    let quiet = add_quiet_period(&mut plan, scenario, system);
+    for target in &system.role_targets {
+        draw_role_target(&mut plan, scenario, system, target);
+    }
+    let draws_faults = action::plan::draw(&mut plan, system) || scenario.swarm.is_some();
+    let quiet = if draws_faults { add_quiet_period(&mut plan, scenario, system) } else { 0..0 };
     plan.tape = Some(tape(&plan, system, quiet));
     plan
 }
 
-/// A swarm's faults would excuse all errors of a cluster, so its traffic also gets a period without them.
+/// Gives each occurrence of a fault that names a role one of that role's nodes.
+fn draw_role_target(plan: &mut Plan, scenario: &Scenario, system: &System, target: &RoleTarget) {
+    let RoleTarget { rule, step, part, ref role } = *target;
+    let written_id = scenario.faults[rule].steps().nth(step).and_then(|step| step.id);
+    let is_occurrence = |id: u32| {
+        written_id
+            .map_or((rule_of(id) as usize, step_of(id) as usize) == (rule + 1, step), |written| {
+                written == id
+            })
+    };
+    for planned in plan.faults.iter_mut().filter(|planned| is_occurrence(planned.id)) {
+        let (own, other) = match &mut planned.target {
+            Target::Group(group) => (group, None),
+            Target::Both([first, second]) | Target::Link(Link { from: first, to: second }) => {
+                if part == 0 {
+                    (first, Some(*second))
+                } else {
+                    (second, Some(*first))
+                }
+            }
+        };
+        let nodes =
+            system.members_of(Some(role)).into_iter().map(|member| Group::Member(member.into()));
+        let nodes: Vec<Group> = nodes.filter(|node| Some(*node) != other).collect();
+        let mut stream =
+            Streams::new(plan.seed).open("plan role target", planned.id.into(), part as u64);
+        *own = nodes.get(stream.below(nodes.len().max(1) as u64) as usize).copied().unwrap_or(*own);
+    }
+}
+
+/// Drawn faults would excuse all errors of a cluster, so its traffic also gets a period without them.
 fn add_quiet_period(plan: &mut Plan, scenario: &Scenario, system: &System) -> Range<u64> {
-    if scenario.swarm.is_none() || system.is_engine() || !system.has_model() {
+    if system.is_engine() || !system.has_model() {
         return 0..0;
     }
     let has_fixed_times = !scenario.faults.is_empty()
@@ -88,7 +123,7 @@ fn is_named(scenario: &Scenario, planned: &PlannedFault) -> bool {
 /// Returns whether a fault comes from a `[[fault]]` table.
 fn is_written(scenario: &Scenario, planned: &PlannedFault) -> bool {
     let mut written = scenario.faults.iter().flat_map(fault::FaultRule::steps);
-    mettle_plans::planner::rule_of(planned.id) as usize <= scenario.faults.len()
+    rule_of(planned.id) as usize <= scenario.faults.len()
         || written.any(|rule| rule.id == Some(planned.id))
 }
 
@@ -174,7 +209,7 @@ pub(crate) fn parse(file: &str, text: &str, system: &System) -> Result<Plan, Str
 fn validate(plan: &Plan, system: &System) -> Result<(), String> {
     require_topology(system, plan.members, plan.duration_ns)?;
     let mut faults = plan.faults.iter().filter(|planned| !holds::is_hold(planned));
-    faults.try_for_each(|planned| require_supported(planned.fault.word()))?;
+    faults.try_for_each(|planned| action::plan::require_known(system, planned))?;
     holds::validate(plan)?;
     for step in plan.tape.iter().flat_map(|tape| &tape.steps) {
         if !(1..100).contains(&step.name.client) {
@@ -211,7 +246,8 @@ mod tests {
             let system = system(members);
             let scenario =
                 load(&Source::Faults(supported().join(",")), &Options::new(), "test", &system)
-                    .unwrap();
+                    .unwrap()
+                    .0;
             for seed in 0..12 {
                 let plan = plan(&scenario, seed, &system);
                 assert_eq!(parse("plan.json", &plan.print(), &system).unwrap(), plan);
@@ -228,7 +264,7 @@ mod tests {
     fn clients_are_slower_only_while_the_cluster_recovers() {
         let system = system(3);
         let scenario =
-            load(&Source::Faults("kill".to_owned()), &Options::new(), "test", &system).unwrap();
+            load(&Source::Faults("kill".to_owned()), &Options::new(), "test", &system).unwrap().0;
         let (plan, span_ns) = (plan(&scenario, 0, &system), system.rules.recovery_ns);
         let faulty_ns =
             mettle_plans::planner::without_quiet_period(&scenario, 0, &[], &PROBES).duration_ns;
@@ -248,7 +284,7 @@ mod tests {
         let system = system(3);
         for word in ["pause", "partition", "power_loss", "bit_rot"] {
             let scenario =
-                load(&Source::Faults(word.to_owned()), &Options::new(), "test", &system).unwrap();
+                load(&Source::Faults(word.to_owned()), &Options::new(), "test", &system).unwrap().0;
             let faults: Vec<_> =
                 (0..10).flat_map(|seed| plan(&scenario, seed, &system).faults).collect();
             assert!(

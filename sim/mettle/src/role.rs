@@ -21,12 +21,23 @@ pub struct Role {
     pub(crate) main_type: &'static str,
     pub(crate) main: Main,
     pub(crate) ready: Option<Arc<Readiness>>,
+    pub(crate) leader: Option<LeaderTest>,
+}
+
+/// Builds the command for a node. It runs outside the simulation.
+pub(crate) type NodeCommand = Arc<dyn Fn(Node) -> Command + Send + Sync>;
+
+/// How to tell that a node leads, if it does not call [`Node::set_leader`].
+#[derive(Clone)]
+pub(crate) enum LeaderTest {
+    Lines { from: Vec<String>, until: Vec<String> },
+    Command(NodeCommand),
 }
 
 #[derive(Clone)]
 pub(crate) enum Main {
     Function(Arc<dyn Fn(Node) -> Result<(), Error> + Send + Sync>),
-    Command(Arc<dyn Fn(Node) -> Command + Send + Sync>),
+    Command(NodeCommand),
 }
 
 impl Role {
@@ -65,6 +76,7 @@ impl Role {
             main_type: std::any::type_name_of_val(&main),
             main: Main::Function(Arc::new(main)),
             ready: None,
+            leader: None,
         }
     }
 
@@ -81,12 +93,25 @@ impl Role {
             main_type: std::any::type_name_of_val(&command),
             main: Main::Command(Arc::new(command)),
             ready: None,
+            leader: None,
         }
     }
 
     /// Starts these nodes only this long after the traffic has begun. That must be within its duration.
     pub fn joins_after(self, joins_after: Duration) -> Role {
         Role { joins_after, ..self }
+    }
+
+    /// Takes a node for the leader from when it prints `line`, until it prints one of `until`. Without those, it leads
+    /// until another node of its role does. Faults then aim at it, as with [`Node::set_leader`].
+    pub fn leader_line(self, line: &str, until: &[&str]) -> Role {
+        let until = until.iter().map(ToString::to_string).collect();
+        Role { leader: Some(LeaderTest::Lines { from: vec![line.to_owned()], until }), ..self }
+    }
+
+    /// Takes a node for the leader while this command succeeds. It runs on another host, twice a second.
+    pub fn leader_command(self, command: impl Fn(Node) -> Command + Send + Sync + 'static) -> Role {
+        Role { leader: Some(LeaderTest::Command(Arc::new(command))), ..self }
     }
 
     pub(crate) fn run(&self, node: Node) -> Result<(), Error> {

@@ -9,16 +9,17 @@ use mettle_probes::hook;
 use mettle_scenarios::directed::Selection;
 use mettle_scenarios::fault::{self, Trigger};
 use mettle_scenarios::file::read_text;
+use mettle_scenarios::names::{ACTION, Names, RoleTarget};
 use mettle_scenarios::number::Number;
 use mettle_scenarios::scenario::written_keys;
 use mettle_scenarios::swarm::Feature;
-use mettle_scenarios::system::KEYS;
+use mettle_scenarios::system::keys as system_keys;
 use mettle_scenarios::{Loader, Scenario};
 
-use crate::Role;
 use crate::fault_list::{self, require_supported};
 use crate::script::SCRIPTS_MAX;
 use crate::system::System;
+use crate::{Role, action};
 
 pub(crate) const NODES_MAX: u32 = 128;
 
@@ -151,7 +152,9 @@ pub(crate) fn require_limits(system: &System) -> Result<(), String> {
     } else if !system.is_engine() && system.roles().iter().all(Role::joins_later) {
         "all nodes join later: let at least one start at once".to_owned()
     } else {
-        return system.rules.promises.parse(system.workload.kind()).map(drop);
+        system.rules.promises.parse(system.workload.kind())?;
+        system.scripts.iter().try_for_each(|script| script.validate(system))?;
+        return action::plan::validate(system);
     })
 }
 
@@ -173,13 +176,25 @@ pub(crate) fn require_topology(
     }
 }
 
-/// Loads the scenario of the test `name`, and rejects what only Mettle's own server can run.
+fn names(system: &System) -> Names {
+    let mut names = Names::default();
+    for member in system.members_of(None) {
+        names.add_node(system.role_name(member), member.into());
+    }
+    for action in &system.actions {
+        names.add_action(action.name, action.target);
+    }
+    names
+}
+
+/// Loads the scenario of the test `name` with its targets that name a role, and rejects what only Mettle's own server can
+/// run.
 pub(crate) fn load(
     source: &Source,
     options: &Options,
     name: &str,
     system: &System,
-) -> Result<Scenario, String> {
+) -> Result<(Scenario, Vec<RoleTarget>), String> {
     require_limits(system)?;
     let (members, clients, probes) = (system.nodes(), system.clients.unwrap_or(0), probes(system));
     let options = options
@@ -189,18 +204,20 @@ pub(crate) fn load(
         .join("\n");
     let loader =
         Loader::new(&probes, NODES_MAX).with_overrides("the methods of this test", &options);
-    let parse = |text: &str| loader.parse("the scenario of this test", name, text);
+    let parse = |text: &str| {
+        loader.parse_with_names("the scenario of this test", name, text, names(system))
+    };
     let loaded = match source {
         Source::Faults(list) => parse(&swarm_text(list, members)?),
         Source::Scenario(text) if text.contains('\n') => parse(text),
-        Source::Scenario(path) => loader.load(Path::new(path)),
+        Source::Scenario(path) => loader.load_with_names(Path::new(path), names(system)),
         Source::SystemFile(path, list) => {
             let defaults = swarm_text(list.as_deref().unwrap_or(fault_list::DEFAULT), members);
             let defaults = defaults.map_err(|error| format!("{path}: in `faults`: {error}"))?;
-            loader.for_system_file(&defaults).load(Path::new(path))
+            loader.for_system_file(&defaults).load_with_names(Path::new(path), names(system))
         }
     };
-    let mut scenario = loaded.map_err(|error| error.to_string())?;
+    let (mut scenario, role_targets) = loaded.map_err(|error| error.to_string())?;
     if scenario.members.most() != u64::from(members) {
         return Err(format!(
             "the test has {members} nodes: write `members = {members}` in the scenario's [cluster]"
@@ -209,7 +226,9 @@ pub(crate) fn load(
     require_topology(system, scenario.members.least() as u32, scenario.duration_ns)?;
     reject_server_features(&scenario)?;
     for rule in scenario.faults.iter().flat_map(fault::FaultRule::steps) {
-        require_supported(rule.fault.word())?;
+        if rule.fault.word() != ACTION || system.actions.is_empty() {
+            require_supported(rule.fault.word())?;
+        }
         if let Some(trigger @ (Trigger::State(_) | Trigger::Revision(_))) = &rule.after {
             return Err(format!(
                 "the trigger `{trigger}` applies only to Mettle's own server; the probes are: {}",
@@ -237,7 +256,7 @@ pub(crate) fn load(
             "a run would have {steps} operations, and {STEPS_MAX} are allowed: raise `pace`, or lower `duration`"
         ));
     }
-    Ok(scenario)
+    Ok((scenario, role_targets))
 }
 
 /// Returns the keys that a scenario sets, but that apply only to Mettle's own server.
@@ -257,7 +276,9 @@ pub(crate) fn ignored_keys(source: &Source) -> Result<Vec<String>, String> {
 
 fn applies(key: &str) -> bool {
     match key.split_once('.').unwrap_or(("", key)) {
-        (table, key) if KEYS.contains(&table) || table.is_empty() && KEYS.contains(&key) => true,
+        (table, key) if system_keys().contains(if table.is_empty() { &key } else { &table }) => {
+            true
+        }
         ("", key) => ["title", "why", "extends", "unrestricted"].contains(&key),
         ("cluster", key) => ["members", "converge_within"].contains(&key),
         ("traffic", key) => ["duration", "pace", "keys", "deadline"].contains(&key),

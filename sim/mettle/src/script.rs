@@ -12,7 +12,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::engine::Opened;
+use crate::role::NodeCommand;
 use crate::rules::{FINAL_CHECK, SCRIPT, SETUP};
+use crate::system::System;
 use crate::{Error, Node};
 
 /// Maximum number of scripts in all phases together.
@@ -24,6 +26,8 @@ pub(crate) enum Phase {
     Setup,
     Traffic,
     Final,
+    /// On a node's disk, before each of its starts but the first.
+    Restart,
 }
 
 #[derive(Clone)]
@@ -39,6 +43,8 @@ pub(crate) struct Script {
 pub(crate) enum Main {
     Function(Arc<dyn Fn(Context) -> Result<(), Error> + Send + Sync>),
     Program(Arc<Program>),
+    /// A command for each node of a role.
+    OnNodes(&'static str, NodeCommand),
 }
 
 impl Script {
@@ -62,11 +68,26 @@ impl Script {
         harness.end_script(script, result.err());
     }
 
+    pub(crate) fn validate(&self, system: &System) -> Result<(), String> {
+        let Main::OnNodes(role, _) = self.main else { return Ok(()) };
+        let nodes = system.members_of(Some(role));
+        let problem = if nodes.is_empty() {
+            "names a role that no node has"
+        } else if self.phase != Phase::Restart
+            && !nodes.into_iter().all(|member| system.is_traced(member))
+        {
+            "runs on a node, which must be a command or `.isolated()`"
+        } else {
+            return Ok(());
+        };
+        Err(format!("{self} at {} {problem}", self.site))
+    }
+
     /// Returns the check that its failure violates.
     pub(crate) fn check(&self) -> &'static str {
         match self.phase {
             Phase::Setup => SETUP,
-            Phase::Traffic => SCRIPT,
+            Phase::Traffic | Phase::Restart => SCRIPT,
             Phase::Final => FINAL_CHECK,
         }
     }
@@ -76,16 +97,16 @@ impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.phase {
             Phase::Setup => f.write_str("the setup"),
-            Phase::Traffic => write!(f, "the script {:?}", self.name),
+            Phase::Traffic | Phase::Restart => write!(f, "the script {:?}", self.name),
             Phase::Final => f.write_str("the final check"),
         }
     }
 }
 
-/// Runs an async script.
-pub(crate) fn on_tokio<F: Future<Output = Result<(), Error>>>(
-    script: &impl Fn(Context) -> F,
-    context: Context,
+/// Runs an async script or action.
+pub(crate) fn on_tokio<C, F: Future<Output = Result<(), Error>>>(
+    script: &impl Fn(C) -> F,
+    context: C,
 ) -> Result<(), Error> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     // Dropping a runtime can wait for ever.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use mettle_scenarios::names::RoleTarget;
 use mettle_scenarios::system::Clients;
 use mettle_world::member::Member;
 use serde_json::Value;
@@ -14,7 +15,7 @@ use crate::history::Reply;
 use crate::rules::Rules;
 use crate::script::{Phase, Script};
 use crate::workload::{Workload, typed};
-use crate::{Answer, Client, Node, Role, role};
+use crate::{Action, Answer, Client, Node, Role, role};
 
 /// What performs a cluster's operations.
 #[derive(Clone)]
@@ -34,6 +35,9 @@ pub(crate) struct System {
     pub(crate) clients: Option<u16>,
     pub(crate) scripts: Vec<Script>,
     pub(crate) conditions: Vec<Condition>,
+    pub(crate) actions: Vec<Action>,
+    /// The targets of the scenario that name a role.
+    pub(crate) role_targets: Vec<RoleTarget>,
     /// The assertions of its programs that faults can wait for.
     pub(crate) probes: Vec<&'static str>,
     pub(crate) rules: Rules,
@@ -45,8 +49,18 @@ impl System {
         workload: &'static dyn Workload,
         clients: Option<u16>,
     ) -> System {
-        let (scripts, conditions, probes, rules) = Default::default();
-        System { shape, workload, clients, scripts, conditions, probes, rules }
+        let (scripts, conditions, actions, role_targets, probes, rules) = Default::default();
+        System {
+            shape,
+            workload,
+            clients,
+            scripts,
+            conditions,
+            actions,
+            role_targets,
+            probes,
+            rules,
+        }
     }
 
     pub(crate) fn has_model(&self) -> bool {
@@ -72,6 +86,18 @@ impl System {
 
     pub(crate) fn role_name(&self, member: Member) -> &'static str {
         self.role_of(member).map_or(role::DEFAULT, |role| role.name)
+    }
+
+    /// Returns the nodes of a role, or all.
+    pub(crate) fn members_of(&self, role: Option<&str>) -> Vec<Member> {
+        let has_role = |member: &Member| role.is_none_or(|role| role == self.role_name(*member));
+        Member::all(self.nodes()).filter(has_role).collect()
+    }
+
+    /// Returns whether a node is a process of its own, beside which another can run.
+    pub(crate) fn is_traced(&self, member: Member) -> bool {
+        self.rules.is_isolated
+            || self.role_of(member).is_some_and(|role| matches!(role.main, role::Main::Command(_)))
     }
 
     pub(crate) fn joins_later(&self, member: Member) -> bool {

@@ -35,7 +35,7 @@ pub(crate) fn with_keys(message: &str) -> String {
         ("`.stop_within()`", "`stop_within`"),
         ("`.recover_within()`", "`recover_within`"),
         ("handled neither SIGTERM nor `Node::stopping`", "did not handle SIGTERM"),
-        ("no node has called `set_leader`", "a program does not report that it leads"),
+        ("no node has called `set_leader`", "no role has the key `leader`"),
         (", or return it (", " ("),
     ];
     let all = waivers.iter().map(|(method, key)| (&**method, &**key)).chain(others);

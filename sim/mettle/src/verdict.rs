@@ -13,6 +13,7 @@ use mettle_scenarios::Plan;
 use mettle_world::trace::{Keep, Kind, Trace};
 
 use crate::FileSystem;
+use crate::action::plan::name_of;
 use crate::check;
 use crate::holds;
 use crate::lead_up::lead_up;
@@ -93,7 +94,7 @@ pub(crate) fn verdict(
         sim_seconds: state.timeline.end_ns as f64 / 1e9,
         operations,
         traffic: BTreeMap::new(),
-        faults: fault_counts(plan, state),
+        faults: fault_counts(plan, system, state),
         probes: state.probes.iter().map(|(name, count)| ((*name).to_owned(), *count)).collect(),
         examined: examined
             .into_iter()
@@ -177,6 +178,16 @@ fn notes(system: &System, state: &State) -> Vec<Finding> {
     let others = others.chain(state.failed_sidecars.iter().map(|name| {
         format!("a node's process `{name}`, which exited with an error: only the first process must stay up")
     }));
+    let failed = state.actions.iter().filter(|(_, has_succeeded)| !**has_succeeded);
+    let others = others
+        .chain(failed.map(|(name, _)| format!("the action `{name}`, because it never succeeded")));
+    let has_leader_test = system.roles().iter().any(|role| role.leader.is_some());
+    let is_leaderless =
+        has_leader_test && state.origin_ns.is_some() && state.timeline.leaders.is_empty();
+    let others = others.chain(
+        is_leaderless
+            .then(|| "faults at the leader, because no node passed its `leader` test".to_owned()),
+    );
     let keys = system
         .conditions
         .iter()
@@ -217,10 +228,10 @@ fn shortfall(plan: &Plan, ok: u64, fired: u64) -> Option<Finding> {
     Some(inconclusive("floor", format!("{count} {what}, and the scenario asks for {least}")))
 }
 
-fn fault_counts(plan: &Plan, state: &State) -> Vec<FaultCount> {
+fn fault_counts(plan: &Plan, system: &System, state: &State) -> Vec<FaultCount> {
     let mut counts: BTreeMap<&str, FaultCount> = BTreeMap::new();
     for planned in plan.faults.iter().filter(|planned| !holds::is_hold(planned)) {
-        let name = planned.fault.word();
+        let name = name_of(system, planned);
         let count = counts.entry(name).or_insert_with(|| FaultCount {
             name: name.to_owned(),
             armed: 0,

@@ -55,7 +55,7 @@ function legend() {
     context.fillStyle = ink.ok; for (const x of [4, 11, 18]) context.fillRect(x, 10, 4, 2);
   });
   if (run.roles.length) entry("leader", fill(ink.leader));
-  if (run.roles.length) entry("candidate", fill(ink.unknown));
+  if (run.roles.some(({ role }) => role.endsWith("candidate"))) entry("candidate", fill(ink.unknown));
   if (run.progress.length) entry("Raft log: durable index (area), commit index (line)", (context) => {
     context.fillStyle = ink.read; context.fillRect(2, 6, 22, 7); context.strokeStyle = ink.ink; context.beginPath();
     context.moveTo(2, 9.5); context.lineTo(12, 9.5); context.lineTo(12, 4.5); context.lineTo(24, 4.5); context.stroke();

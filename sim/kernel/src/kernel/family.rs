@@ -2,6 +2,7 @@
 
 use libc::{WCONTINUED, WEXITED, WNOHANG, WNOWAIT, WUNTRACED};
 
+use super::credentials::Credentials;
 use super::descriptor::{FreeNumbers, ObjectId};
 use super::fs::Executable;
 use super::process::{Isolation, Process, ProcessId, ThreadId};
@@ -79,6 +80,30 @@ impl Selection {
 }
 
 impl Kernel {
+    /// Adds a process without a parent to the host of the isolated process `leader`, as `docker exec` does.
+    #[doc(hidden)]
+    pub fn add_visitor(&mut self, leader: ProcessId, user: u32) -> (ProcessId, ThreadId) {
+        let Process { socket_owner, disk_incarnation, group, .. } = self.processes[leader];
+        let task = self.processes[leader].isolation.as_ref().expect("it is isolated").task.clone();
+        let isolation = Isolation {
+            descriptors: self.standard_streams(),
+            task,
+            numbers: FreeNumbers::default(),
+        };
+        let space = self.next_memory();
+        let id = self.push_process(socket_owner, disk_incarnation);
+        let process = &mut self.processes[id];
+        (process.leader, process.group, process.space) = (leader, group, space);
+        process.isolation = Some(Box::new(isolation));
+        process.signals.reset(libc::SIGPIPE);
+        let main = self.add_thread(id);
+        self.processes[id].family = Family::first(self.processes[id].pid());
+        self.threads.get_mut(&main).expect("it was just added").attributes.credentials =
+            Credentials::of(user);
+        self.wake_task(leader);
+        (id, main)
+    }
+
     /// Ends a process other than the first of its host, and notifies its relatives.
     pub fn end_child(&mut self, id: ProcessId, status: ExitStatus) {
         // How a socket closes depends on what has arrived.

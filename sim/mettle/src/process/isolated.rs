@@ -48,6 +48,11 @@ impl node::Harness for Remote {
         ask(Request::HasJoined(member.into()))
     }
 
+    fn last_restart(&self, member: Member) -> Option<&'static str> {
+        let name: String = ask::<Option<_>>(Request::LastRestart(member.into()))?;
+        self.0.actions.iter().map(|action| action.name).find(|known| *known == name)
+    }
+
     fn is_stopping(&self, member: Member) -> bool {
         ask(Request::IsStopping(member.into()))
     }

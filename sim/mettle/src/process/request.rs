@@ -16,6 +16,7 @@ pub(crate) enum Request {
 
     HasJoined(u32),
     IsStopping(u32),
+    LastRestart(u32),
     Publish(u32, String, String),
     SetLeader(u32, bool),
     SetApplied(u32, u64),

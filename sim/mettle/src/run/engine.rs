@@ -7,6 +7,7 @@ use super::Run;
 use super::lanes::Step;
 use crate::history::Reply;
 use crate::process::{Duties, FINAL, Harness, Next};
+use crate::script::Main;
 use crate::{Answer, Node};
 
 const ENGINE: Member = Member::first();
@@ -46,7 +47,9 @@ impl Harness for Run {
     fn duties(&self) -> Duties {
         let (is_stopping, state) = (self.is_engine_stopping(), self.state());
         let lanes = if state.origin_ns.is_some() { state.traffic.lanes() } else { Vec::new() };
-        Duties { is_stopping, lanes, scripts: state.scripts.clone() }
+        let mut scripts = state.scripts.clone();
+        scripts.retain(|script| matches!(self.system.scripts[*script].main, Main::Function(_)));
+        Duties { is_stopping, lanes, scripts }
     }
 
     fn begin_read(&self) -> Option<Value> {

@@ -51,13 +51,13 @@ impl Run {
             }
         };
         let (at_ns, state) = (self.world.now_ns(), &mut *self.state());
+        if let Some(ending) = state.helpers.get_mut(&host) {
+            *ending = Some(reason);
+            return;
+        }
         let no_panic = |reason: &str| violation(NO_PANIC, at_ns, None, format!("{host} {reason}"));
         let mut panic = backtrace.is_some().then(|| no_panic(&reason));
         let Some(member) = host.member() else {
-            if let Some(ending) = state.helpers.get_mut(&host) {
-                *ending = Some(reason);
-                return;
-            }
             // A client that has finished its lane gives no reason. Nothing restarts any other.
             if !reason.is_empty() && state.findings.is_empty() {
                 let finding = self.client_failure(state, host, &reason, panic);
@@ -183,7 +183,11 @@ impl Run {
     pub(super) fn observe_output(&self, host: Host, text: &str) {
         let Some(member) = host.member() else { return };
         let (now_ns, mut state) = (self.world.now_ns(), self.state());
+        if state.helpers.contains_key(&host) {
+            return;
+        }
         self.note_ready_line(&mut state, member, text);
+        self.note_leader_line(&mut state, member, text);
         let process = &mut state.node(member).process;
         let had_panicked = process.output.panic().is_some();
         process.output.write(now_ns, text);

@@ -9,12 +9,14 @@ use mettle_reports::timeline::FaultSpan;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{DiskFault, Fault, Group, ProcessFault, Trigger};
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::system::Place;
 use mettle_world::member::Member;
 use mettle_world::net::NetHandle;
 use mettle_world::stream::{FaultId, Streams};
 use mettle_world::trace::Kind;
 
 use super::Run;
+use crate::action::plan::{action_of, name_of};
 use crate::node::Harness as _;
 
 impl Scheduler for Run {
@@ -25,7 +27,10 @@ impl Scheduler for Run {
         Some(PlannedFault { at_ns: start::due(self, &planned).await?, ..planned })
     }
 
-    async fn admit(&self, _: &PlannedFault) -> Option<()> {
+    async fn admit(&self, planned: &PlannedFault) -> Option<()> {
+        if action_of(&self.system, planned).is_some() {
+            self.await_operator(planned).await;
+        }
         (self.now_ns() < self.plan.duration_ns).then_some(())
     }
 
@@ -39,6 +44,9 @@ impl Scheduler for Run {
 
     async fn inject(&self, planned: PlannedFault, resolved: ResolvedTarget, (): ()) {
         let (planned, resolved) = (&planned, &resolved);
+        if let Some(action) = action_of(&self.system, planned) {
+            return self.operate(planned, resolved, action).await;
+        }
         match &planned.fault {
             Fault::Network(fault) => network::run(self, planned, resolved, fault).await,
             Fault::Cut(fault) => cut::run(self, planned, resolved, fault).await,
@@ -70,18 +78,25 @@ impl Run {
             state.nodes[it].has_joined() || named.contains(&Group::Member((*it).into()))
         });
         let waits = matches!(planned.fault, Fault::Process(ProcessFault::CrashAt { .. }));
-        let candidates = if planned.fault.kind().targets.strikes_stopped || waits {
+        let mut candidates = if planned.fault.kind().targets.strikes_stopped || waits {
             members.clone()
         } else {
             state.running()
         };
-        let mut leader = state.leader();
-        if state.timeline.leaders.is_empty() && planned.target.groups().contains(&Group::Leader) {
+        if let Some(action) = action_of(&self.system, planned) {
+            let is_fit = |member: &Member| {
+                action.role.is_none_or(|role| role == self.role(*member))
+                    && (action.place != Place::On || state.nodes[member].started_ns.is_some())
+            };
+            candidates.retain(is_fit);
+        }
+        let mut leader = state.leader(|member| candidates.contains(&member));
+        if !self.knows_leaders(&state) && planned.target.groups().contains(&Group::Leader) {
             let drawn = self
                 .world
                 .streams
                 .open("any leader", planned.id.into(), 0)
-                .below(candidates.len() as u64);
+                .below(candidates.len().max(1) as u64);
             leader = candidates.get(drawn as usize).copied();
             state.has_guessed_leader |= self.plan.members > 1;
         }
@@ -173,7 +188,7 @@ impl inject::Run for Run {
     }
 
     fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> usize {
-        let (id, name, start_ns) = (planned.id, planned.fault.word(), self.now_ns());
+        let (id, name, start_ns) = (planned.id, name_of(&self.system, planned), self.now_ns());
         self.world.trace.record(
             start_ns,
             None,
@@ -199,7 +214,7 @@ impl inject::Run for Run {
     }
 
     fn fault_ends(&self, planned: &PlannedFault, span: usize) {
-        let (id, name, now_ns) = (planned.id, planned.fault.word(), self.now_ns());
+        let (id, name, now_ns) = (planned.id, name_of(&self.system, planned), self.now_ns());
         self.world.trace.record(now_ns, None, Kind::Fault, format_args!("{id} {name} ends"));
         let mut state = self.state();
         let start_ns = state.timeline.faults[span].start_ns;

@@ -56,6 +56,7 @@ impl Server {
             Request::Join(site) => return json!(self.join(&site)),
             Request::HasJoined(node) => return json!(run.has_joined(Member::of(node))),
             Request::IsStopping(node) => return json!(run.is_stopping(Member::of(node))),
+            Request::LastRestart(node) => return json!(run.last_restart(Member::of(node))),
             Request::Buggify(site, bits) => {
                 return json!(run.buggify(sites[site], f64::from_bits(bits)));
             }

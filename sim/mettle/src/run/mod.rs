@@ -7,15 +7,17 @@
 //! | `engine` | directs the process of an engine |
 //! | `isolated` | starts an isolated node, and answers its requests |
 //! | `programs`, `client_program`, `checker_program`, `assertions` | run helpers, clients and checkers that are programs, and read what programs report |
-//! | `setup`, `scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
+//! | `setup`, `scripts`, `node_scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
 //! | `lanes`, `read_back`, `traffic` | hold and issue the operations: planned, after each restart, and final |
 //! | `triggers`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
+//! | `leaders`, `actions` | follow which node leads, and take an operator's steps |
 //! | `crash_log` | records the crashes, for the report and for `export` |
 //! | `impairments` | records what the faults have done to each node |
 //! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
 //! | `held_time` | deducts the holds of threads from time limits |
 //! | `progress`, `serving`, `readiness` | check the system after the faults are healed |
 
+mod actions;
 mod assertions;
 mod checker_program;
 mod client_program;
@@ -30,6 +32,8 @@ mod held_time;
 mod impairments;
 mod isolated;
 mod lanes;
+mod leaders;
+mod node_scripts;
 mod nodes;
 mod programs;
 mod progress;
@@ -208,6 +212,7 @@ impl Run {
         for planned in self.plan.faults.clone() {
             self.world.spawn(self.clone().fault(planned));
         }
+        self.start_leader_tests();
         self.start_clients();
         self.system.scripts_of(Phase::Traffic).for_each(|script| self.start_script(script));
     }

@@ -31,6 +31,8 @@ pub(super) struct NodeState {
     /// When its latest process started (ns), even if that has ended.
     pub(super) last_start_ns: u64,
     pub(super) starts: u64,
+    /// The latest of the test's actions that has restarted it.
+    pub(super) last_restart: Option<&'static str>,
     pub(super) readiness: Progress,
     /// Whether the test allows exits, and its latest one had the code 0.
     pub(super) has_finished: bool,
@@ -106,6 +108,13 @@ impl Run {
     fn start(&self, member: Member) {
         self.complete_crash(member);
         self.process_starts(&mut self.state(), member);
+        if !self.start_restart_scripts(member) {
+            self.launch(member);
+        }
+    }
+
+    /// Starts the system's own process.
+    pub(super) fn launch(&self, member: Member) {
         let (run, node, host) = (self.clone(), self.node(member), Host::Member(member));
         if let Some(Main::Command(command)) = self.system.role_of(member).map(|it| it.main.clone())
         {
@@ -151,8 +160,12 @@ impl Run {
         if self.system.is_engine() {
             state.pending = Pending::default();
         }
+        state.helpers.remove(&Host::Member(member));
+        if std::mem::take(&mut state.node(member).is_leader) {
+            state.show_role(member, self.world.now_ns());
+        }
         let node = state.node(member);
-        (node.is_leader, node.applied) = (false, 0);
+        node.applied = 0;
         node.paused_by.clear();
         node.stop.is_requested = false;
         node.started_ns.take().is_some()

@@ -6,11 +6,13 @@ use mettle_kernel::signal;
 use mettle_libc::{ExitStatus, Notice};
 use mettle_scenarios::time::SECOND;
 use mettle_world::host::Host;
+use mettle_world::member::Member;
 
-use super::{Run, checker_program};
+use super::{Run, State, checker_program};
 use crate::Command;
 use crate::history::quote;
 use crate::job::Stuck;
+use crate::role::NodeCommand;
 use crate::rules::{NO_ESCAPE, NO_PANIC, violation};
 
 /// Maximum number of different escapes that a run names.
@@ -41,6 +43,59 @@ impl Run {
         self.await_helper(host, deadline_ns).await
     }
 
+    /// Runs a node's command on a host of its own, and kills it at the limit. Returns `None` then.
+    pub(super) async fn run_beside(
+        &self,
+        host: Host,
+        command: &NodeCommand,
+        member: Member,
+        limit_ns: u64,
+    ) -> Option<Result<(), String>> {
+        self.state().helpers.insert(host, None);
+        self.world.start_command(host, self.command_for(command, member));
+        let result = self.await_helper(host, self.world.now_ns() + limit_ns).await;
+        self.world.kill(host);
+        result
+    }
+
+    /// Runs a command beside the process of a node. Returns `None` at the limit, and unless the node stays up.
+    pub(super) async fn visit(
+        &self,
+        member: Member,
+        command: &NodeCommand,
+        limit_ns: u64,
+    ) -> Option<Result<(), String>> {
+        let host = Host::Member(member);
+        let started_ns = Some(self.state().node(member).started_ns?);
+        if self.state().helpers.contains_key(&host) {
+            return None;
+        }
+        let id = self.world.start_visitor(host, self.command_for(command, member))?;
+        self.state().visitors.insert(id, None);
+        let is_over = |state: &State| {
+            state.visitors[&id].is_some() || state.nodes[&member].started_ns != started_ns
+        };
+        if !self.until(self.world.now_ns().saturating_add(limit_ns), is_over).await
+            && self.state().findings.is_empty()
+        {
+            self.world.kill_visitor(id);
+        }
+        Some(match self.state().visitors.remove(&id).flatten()? {
+            ExitStatus::Code(0) => Ok(()),
+            ExitStatus::Code(code) => Err(format!("exited with code {code}")),
+            _ => Err("was terminated by a signal".to_owned()),
+        })
+    }
+
+    pub(super) fn command_for(
+        &self,
+        command: &NodeCommand,
+        member: Member,
+    ) -> impl FnOnce() -> Command + Send + use<> {
+        let (command, node) = (command.clone(), self.node(member));
+        move || command(node)
+    }
+
     pub(super) async fn await_helper(
         &self,
         host: Host,
@@ -48,7 +103,8 @@ impl Run {
     ) -> Option<Result<(), String>> {
         self.until(deadline_ns, |state| state.helpers[&host].is_some()).await;
         let reason = self.state().helpers[&host].clone()?;
-        Some(if self.world.exit_status(host) == Some(ExitStatus::Code(0)) {
+        // A function that has succeeded gives no reason.
+        Some(if reason.is_empty() || self.world.exit_status(host) == Some(ExitStatus::Code(0)) {
             Ok(())
         } else {
             Err(reason)
@@ -78,6 +134,10 @@ impl Run {
                 if self.report(state, violation(NO_PANIC, self.world.now_ns(), None, reason)) {
                     state.quoted = Some(host);
                 }
+            }
+            Notice::VisitorEnded(id, status) => {
+                self.state().visitors.entry(id).and_modify(|ending| *ending = Some(status));
+                self.world.notify();
             }
             Notice::FailedOpen => {
                 if let Some(member) = host.member() {

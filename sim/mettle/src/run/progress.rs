@@ -3,6 +3,7 @@
 use mettle_checker::display::duration;
 use mettle_reports::verdict::{Finding, Status};
 use mettle_scenarios::time::SECOND;
+use mettle_world::host::Host;
 use mettle_world::member::Member;
 
 use super::impairments::DAMAGE;
@@ -23,6 +24,7 @@ impl Run {
     pub(super) async fn await_progress(&self) {
         self.until(u64::MAX, |state| state.nodes.values().all(|node| !node.stop.is_requested))
             .await;
+        self.await_actions().await;
         self.await_scripts("the faults were healed").await;
         if self.converge().await {
             self.run_in_order(Phase::Final).await;
@@ -160,6 +162,13 @@ impl Run {
         if let Some((member, node)) = intact.clone().find(|(_, node)| !is_stable(node, now_ns)) {
             let reason = node.exit.as_ref().map_or("it has just started", |(_, reason)| reason);
             return Some(format!("{member} does not stay up: {reason}"));
+        }
+        if let Some((member, _)) =
+            intact.clone().find(|(member, _)| state.helpers.contains_key(&Host::Member(**member)))
+        {
+            return Some(format!(
+                "{member} does not start: a script of the phase `restart` still runs"
+            ));
         }
         if !self.system.has_model()
             && intact.clone().any(|(_, node)| node.opening_since_ns.is_some())

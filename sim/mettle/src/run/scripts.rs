@@ -36,6 +36,8 @@ impl Run {
         // An engine's process starts its scripts itself.
         if let Main::Program(program) = &self.system.scripts[script].main {
             self.world.spawn(self.clone().run_program(script, program.clone()));
+        } else if let Main::OnNodes(role, command) = &self.system.scripts[script].main {
+            self.world.spawn(self.clone().run_on_nodes(script, role, command.clone()));
         } else if !self.system.is_engine() {
             let run = self.clone();
             self.world.start(host(script), move || {

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_faults::exits::FatalMessage;
 use mettle_kernel::holds::Held;
+use mettle_libc::ExitStatus;
 use mettle_plans::impairment::Impairments;
 use mettle_plans::inject::waiters::Waiters;
-use mettle_reports::timeline::{Leadership, Timeline};
+use mettle_reports::timeline::Timeline;
 use mettle_reports::verdict::Finding;
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::Trigger;
 use mettle_sweep::known::Match;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
@@ -65,6 +65,12 @@ pub(crate) struct State {
     pub(crate) failed_sidecars: BTreeSet<String>,
     /// The hosts that run a script or a readiness test, each with how that has ended.
     pub(super) helpers: BTreeMap<Host, Option<String>>,
+    /// The programs that run beside the process of a node, by id, each with how it has ended.
+    pub(super) visitors: BTreeMap<usize, Option<ExitStatus>>,
+    /// The action that is under way, with the last failure of its undo.
+    pub(super) operator: Option<(&'static str, Option<String>)>,
+    /// The actions that were tried, and whether each has ever succeeded.
+    pub(crate) actions: BTreeMap<&'static str, bool>,
     pub(super) mailboxes: BTreeMap<Host, Mailbox>,
     /// The first lines that a system file's checker has printed.
     pub(super) checker_lines: Vec<String>,
@@ -153,12 +159,6 @@ impl State {
             .map(|(member, _)| *member)
             .collect()
     }
-
-    /// Returns the running node that most recently became leader, and still considers itself that.
-    pub(super) fn leader(&self) -> Option<Member> {
-        let elected = self.timeline.leaders.iter().rev().map(|leader| Member::of(leader.member));
-        elected.into_iter().find(|member| self.nodes[member].is_leader)
-    }
 }
 
 impl Run {
@@ -233,23 +233,11 @@ impl Harness for Run {
     }
 
     fn set_leader(&self, member: Member, is_leader: bool) {
-        let mut state = self.state();
-        if std::mem::replace(&mut state.node(member).is_leader, is_leader) == is_leader {
-            return;
-        }
-        if !state.timeline.leaders.is_empty() {
-            self.unsettle(&mut state, member);
-        }
-        if is_leader {
-            let term = state.timeline.leaders.len() as u64 + 1;
-            state.timeline.leaders.push(Leadership {
-                at_ns: self.world.now_ns(),
-                term,
-                member: member.into(),
-            });
-            state.raise(|trigger| *trigger == Trigger::LeaderElected, Some(member));
-            self.world.notify();
-        }
+        self.note_leader(&mut self.state(), member, is_leader);
+    }
+
+    fn last_restart(&self, member: Member) -> Option<&'static str> {
+        self.state().node(member).last_restart
     }
 
     fn set_applied(&self, member: Member, applied: u64) {

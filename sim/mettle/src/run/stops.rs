@@ -68,11 +68,11 @@ impl Run {
         self.fault_ends(planned, span);
     }
 
-    /// Returns false if the process is already stopping.
+    /// Returns false if the node is down, or already stopping.
     fn request_stop(&self, member: Member, id: u32) -> bool {
         let mut state = self.state();
         let node = state.node(member);
-        if std::mem::replace(&mut node.stop.is_requested, true) {
+        if node.started_ns.is_none() || std::mem::replace(&mut node.stop.is_requested, true) {
             return false;
         }
         node.held_by.insert(id);

@@ -70,13 +70,12 @@ impl Events for Run {
     }
 
     async fn elected(&self, until_ns: u64) -> Option<()> {
-        self.during_traffic(until_ns, |state| state.leader().is_some()).await
+        self.during_traffic(until_ns, |state| state.leader(|_| true).is_some()).await
     }
 
     fn has_leader(&self) -> bool {
         let state = self.state();
-        // Until a node reports that it leads, any node matches.
-        state.timeline.leaders.is_empty() || state.leader().is_some()
+        !self.knows_leaders(&state) || state.leader(|_| true).is_some()
     }
 
     fn raised_by(&self, id: u32) -> Option<Member> {

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use super::Sim;
 use crate::condition::Condition;
 use crate::script::{Main, Phase, Script, on_tokio};
-use crate::{Context, Error};
+use crate::{Command, Context, Error, Node};
 
 /// A test's own code. In a cluster, each setup, script and final check has a host of its own. For an engine, it is a
 /// thread of the engine's process, and uses [`Context::with_engine`].
@@ -78,20 +78,42 @@ impl Sim {
         self.add_script(Phase::Final, "", check)
     }
 
+    /// Runs a command on each node of a role before each of its restarts, on the disk as the last process has left it. The
+    /// run fails unless it exits with code 0. A test without roles has the role `node`.
+    #[track_caller]
+    pub fn restart_check(
+        self,
+        role: &'static str,
+        command: impl Fn(Node) -> Command + Send + Sync + 'static,
+    ) -> Sim {
+        self.add_main(Phase::Restart, "restart check", Main::OnNodes(role, Arc::new(command)))
+    }
+
+    /// Like [`Sim::final_check`], with a command that runs on each node of a role, beside its process and with its mounts.
+    /// The nodes must be commands or [isolated](Sim::isolated).
+    #[track_caller]
+    pub fn final_check_on(
+        self,
+        role: &'static str,
+        command: impl Fn(Node) -> Command + Send + Sync + 'static,
+    ) -> Sim {
+        self.add_main(Phase::Final, "", Main::OnNodes(role, Arc::new(command)))
+    }
+
     #[track_caller]
     fn add_script(
-        mut self,
+        self,
         phase: Phase,
         name: &str,
         main: impl Fn(Context) -> Result<(), Error> + Send + Sync + 'static,
     ) -> Sim {
-        let (name, site) = (name.to_owned(), Location::caller().to_string());
-        self.0.system.scripts.push(Script {
-            phase,
-            name,
-            site,
-            main: Main::Function(Arc::new(main)),
-        });
+        self.add_main(phase, name, Main::Function(Arc::new(main)))
+    }
+
+    #[track_caller]
+    fn add_main(mut self, phase: Phase, name: &str, main: Main) -> Sim {
+        let site = Location::caller().to_string();
+        self.0.system.scripts.push(Script { phase, name: name.to_owned(), site, main });
         self
     }
 

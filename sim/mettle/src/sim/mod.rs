@@ -18,7 +18,9 @@ use crate::scenario::Source;
 use crate::system::{self, NewClient, Shape, System};
 use crate::tools::{self, Test};
 use crate::workload::{NO_MODEL, Workload, workload};
-use crate::{Client, Command, Engine, Error, FileSystem, Node, Problem, Role, Summary, role};
+use crate::{
+    Action, Client, Command, Engine, Error, FileSystem, Node, Problem, Role, Summary, role,
+};
 
 /// A cluster that has no clients yet. Continue with [`Cluster::clients`] or [`Cluster::without_model`].
 #[must_use = "a simulation does nothing until it is run"]
@@ -153,6 +155,13 @@ impl Sim {
     /// disks, clock faults and graceful stops.
     pub fn faults(mut self, kinds: &str) -> Sim {
         self.0.source = Source::Faults(kinds.to_owned());
+        self
+    }
+
+    /// Adds a step of an operator, up to 50. Each seed draws when it happens, unless a `[[fault]]` of the
+    /// [scenario](Sim::scenario) has its name as the `kind`.
+    pub fn action(mut self, action: Action) -> Sim {
+        self.0.system.actions.push(action);
         self
     }
 
@@ -405,7 +414,7 @@ impl Sim {
 }
 
 #[track_caller]
-fn limit_ns(method: &str, limit: Duration) -> u64 {
+pub(crate) fn limit_ns(method: &str, limit: Duration) -> u64 {
     assert!(
         !limit.is_zero() && limit <= Duration::from_hours(1),
         "`{method}` must be above zero and at most an hour, not {limit:?}"

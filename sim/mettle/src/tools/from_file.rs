@@ -7,20 +7,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_scenarios::file::read_text;
-use mettle_scenarios::system::{self as file, SystemFile};
+use mettle_scenarios::system::{self as file, Place, Program, SystemFile};
 use mettle_world::host::Host;
 
 use super::Test;
 use crate::models::transactions::{ListAppend, RwRegister};
 use crate::models::{bank, counter, kafka, lock, log, map, queue, register, set};
 use crate::promises::Promised;
+use crate::role::{self, LeaderTest, NodeCommand};
 use crate::rules::{NO_ERROR, NO_ESCAPE, NO_EXIT, NO_HANG, NO_PANIC};
 use crate::scenario::Source;
 use crate::script::{Main, Phase, Script};
 use crate::system::{NewClient, Shape, System};
 use crate::system_file::command;
 use crate::workload::{NO_MODEL, Opaque, Workload, workload};
-use crate::{FileSystem, Role};
+use crate::{Action, FileSystem, Role};
 
 /// Reads a system file. `settings` replace the values of its variables.
 pub(super) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Test, String> {
@@ -33,11 +34,12 @@ pub(super) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Te
             model(clients).map_err(|error| format!("{}: in [clients]: {error}", clients.place))?
         }
     };
-    let (roles, clients) =
-        (file.roles.into_iter().map(role).collect(), file.clients.as_ref().map(|it| it.count));
+    let roles = file.roles.into_iter().map(|written| role(written, &file.actions)).collect();
+    let clients = file.clients.as_ref().map(|clients| clients.count);
     let client = file.clients.map(|it| NewClient::Program(it.into()));
     let mut system = System::new(Shape::Cluster { roles, client }, model, clients);
     system.scripts = file.scripts.into_iter().map(script).collect();
+    system.actions = file.actions.into_iter().map(action).collect();
     system.probes = file.probes.into_iter().map(|name| &*name.leak()).collect();
 
     let rules = &mut system.rules;
@@ -96,17 +98,57 @@ fn model(clients: &file::Clients) -> Result<(&'static dyn Workload, Promised), S
     Ok((model, promises))
 }
 
-fn role(file::Role { name, nodes, joins_after_ns, program, ready, .. }: file::Role) -> Role {
-    let role =
-        Role::command(name.leak(), nodes, move |node| command(&program, Host::Member(node.member)));
-    Role { ready: ready.map(Arc::new), ..role.joins_after(Duration::from_nanos(joins_after_ns)) }
+fn for_node(program: Program) -> NodeCommand {
+    Arc::new(move |node| command(&program, Host::Member(node.member)))
 }
 
-fn script(file::Script { phase, name, place, program, .. }: file::Script) -> Script {
+fn role(written: file::Role, actions: &[file::Action]) -> Role {
+    let file::Role { name, nodes, joins_after_ns, program, ready, leader, .. } = written;
+    let mut restarts = actions.to_vec();
+    restarts.retain(|action| action.place == Place::Restart);
+    for restart in &mut restarts {
+        // The programs that run beside the first command also run beside this one.
+        restart.program.add_missing_files(&program);
+    }
+    let role = Role::command(name.leak(), nodes, move |node| {
+        let restart = restarts.iter().find(|action| Some(&*action.name) == node.last_restart());
+        command(restart.map_or(&program, |action| &action.program), Host::Member(node.member))
+    });
+    let leader = leader.map(|file::Leadership { lines, until, program, .. }| match program {
+        Some(program) => LeaderTest::Command(for_node(program)),
+        None => LeaderTest::Lines { from: lines, until },
+    });
+    Role {
+        ready: ready.map(Arc::new),
+        leader,
+        ..role.joins_after(Duration::from_nanos(joins_after_ns))
+    }
+}
+
+fn action(written: file::Action) -> Action {
+    let file::Action { name, place, role, target, program, undo, at_most, limit_ns, .. } = written;
+    let main = |program| role::Main::Command(for_node(program));
+    let action = Action::of(name.leak(), place, (place != Place::Restart).then(|| main(program)));
+    Action {
+        undo: undo.map(main),
+        role: role.map(|name| &*name.leak()),
+        target,
+        at_most,
+        limit_ns: limit_ns.unwrap_or(action.limit_ns),
+        ..action
+    }
+}
+
+fn script(file::Script { phase, name, place, program, on, .. }: file::Script) -> Script {
     let phase = match phase {
         "setup" => Phase::Setup,
         "traffic" => Phase::Traffic,
+        "restart" => Phase::Restart,
         _ => Phase::Final,
     };
-    Script { phase, name, site: place, main: Main::Program(program.into()) }
+    let main = match on {
+        Some(role) => Main::OnNodes(role.leak(), for_node(program)),
+        None => Main::Program(program.into()),
+    };
+    Script { phase, name, site: place, main }
 }

@@ -170,6 +170,7 @@ impl Test {
             .into_iter()
             .chain(sites)
             .chain(roles)
+            .chain(self.system.actions.iter().map(|action| action.name.to_owned()))
             .chain(self.types.iter().map(ToString::to_string));
         parts.collect::<Vec<_>>().join(", ")
     }

@@ -78,8 +78,10 @@ impl Runner {
         let plans = if let Some(path) = &test.saved_plan {
             Plans::Saved(Box::new(saved::load(path, &mut test.system).map_err(Problem::Error)?))
         } else {
-            let scenario = scenario::load(&test.source, &test.options, &name, &test.system)
-                .map_err(Problem::Error)?;
+            let (scenario, role_targets) =
+                scenario::load(&test.source, &test.options, &name, &test.system)
+                    .map_err(Problem::Error)?;
+            test.system.role_targets = role_targets;
             // A plan's own duration includes its quiet period.
             test.system.rules.buggify_ns = test.system.rules.buggify_ns.min(scenario.duration_ns);
             let names_garbage = test.source.list().is_some_and(fault_list::has_garbage);

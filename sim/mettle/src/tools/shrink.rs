@@ -91,6 +91,7 @@ impl Runs<'_> {
             (&self.runner.test.system, self.original, self.bucket.checker.as_str());
         // Fewer nodes may lack a quorum, a copy or a peer that the test names.
         let may_lose_nodes = !system.has_own_checks()
+            && system.actions.is_empty()
             && (OF_HISTORY.contains(&check) || [NO_PANIC, ALWAYS].contains(&check));
         let leaves_time = plan.converge_ns == original.converge_ns
             && (check != NO_HANG || plan.duration_ns == original.duration_ns);

@@ -86,6 +86,24 @@ pub(crate) fn start(
     });
 }
 
+/// Starts another program on the host of a traced process, and returns its id.
+pub(crate) fn visit(
+    leader: ProcessId,
+    command: impl FnOnce() -> Command + Send + 'static,
+) -> ProcessId {
+    let host = lock().processes[leader].socket_owner.host;
+    let started = Arc::new(OnceLock::new());
+    let shared = started.clone();
+    on_tracer(move |processes| {
+        let id = processes.get_mut(&leader).expect("the process is traced").visit(command());
+        let id =
+            id.map_err(|error| Escape { host: Some(host), ..Escape::new(error.to_string()) })?;
+        shared.get_or_init(|| id);
+        Ok(())
+    });
+    *started.get().expect("an error ends the run")
+}
+
 /// Runs the processes and advances the time, until a simulated thread has work.
 pub(crate) fn run() {
     IS_RUNNING.store(true, Ordering::Relaxed);

@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker};
 
 use mettle_exec::Machines;
 use mettle_kernel::process::ProcessId;
-use mettle_kernel::{DATA_DIR, ExitStatus, signal};
+use mettle_kernel::{DATA_DIR, ExitStatus, Notice, signal};
 use mettle_world::host::Host;
 
 use super::agenda::{self, Due};
@@ -105,6 +105,15 @@ fn convert(mut given: Command, host: Host, is_isolated: bool) -> io::Result<mett
     if !is_isolated && locked(&output::LISTENER).is_some() {
         command = with_notices(command, &mut given, host);
     }
+    if is_isolated {
+        command = command.on_notice(move |notice| {
+            if let (Notice::VisitorEnded(..), Some(listener)) =
+                (notice, &mut *locked(&output::LISTENER))
+            {
+                listener(host, notice);
+            }
+        });
+    }
     command = READABLE.get().into_iter().flatten().fold(command, mettle_exec::Command::readable);
     command = given.mounts.iter().fold(command, |command, (path, real)| command.mount(path, real));
     for (name, value) in &given.env {
@@ -141,6 +150,16 @@ impl Process {
         let id = lock().running_on(host).expect("the process has started");
         agenda::add(id, due.clone());
         Ok(Process { id, host, future, due, inbox })
+    }
+
+    pub(super) fn visit(&mut self, command: Command) -> io::Result<ProcessId> {
+        let id = self.future.visit(convert(
+            Command { is_inside: true, ..command },
+            self.host,
+            false,
+        )?)?;
+        Waker::from(self.due.clone()).wake();
+        Ok(id)
     }
 
     /// Runs the process until it needs time to pass. Returns whether it still exists.

@@ -19,6 +19,10 @@ pub(crate) fn start(_: Host, _: impl FnOnce() -> Command, _: Option<Server>) {
     super::end(Err(Escape::new("commands and isolated nodes need x86-64")));
 }
 
+pub(crate) fn visit(_: ProcessId, _: impl FnOnce() -> Command) -> ProcessId {
+    unreachable!("no process is traced")
+}
+
 pub(crate) fn contains(_: ProcessId) -> bool {
     false
 }

@@ -1,0 +1,112 @@
+//! Follows which node leads: by its own report, by its output, or by a command.
+
+use mettle_reports::timeline::{Leadership, RoleChange};
+use mettle_scenarios::fault::Trigger;
+use mettle_scenarios::time::SECOND;
+use mettle_world::host::{ClientNumber, Host};
+use mettle_world::member::Member;
+
+use super::{Run, State};
+use crate::role::{LeaderTest, NodeCommand};
+use crate::system_file::on_host;
+
+/// The pause between two runs of a node's command (ns).
+const POLL_NS: u64 = SECOND / 2;
+
+impl State {
+    /// Returns the running node of `among` that most recently became leader, and still considers itself that.
+    pub(super) fn leader(&self, among: impl Fn(Member) -> bool) -> Option<Member> {
+        let mut elected =
+            self.timeline.leaders.iter().rev().map(|leader| Member::of(leader.member));
+        elected.find(|member| self.nodes[member].is_leader && among(*member))
+    }
+
+    /// Records for the page whether a node leads. Its elections count as terms.
+    pub(super) fn show_role(&mut self, member: Member, at_ns: u64) {
+        let role = if self.nodes[&member].is_leader { "leader" } else { "follower" };
+        let term = self.timeline.leaders.len() as u64;
+        self.timeline.roles.push(RoleChange {
+            at_ns,
+            member: member.into(),
+            role,
+            term,
+            leader: 0,
+            life: None,
+        });
+    }
+}
+
+impl Run {
+    fn leader_test(&self, member: Member) -> Option<&LeaderTest> {
+        self.system.role_of(member)?.leader.as_ref()
+    }
+
+    /// Returns whether the target `leader` has a meaning. Otherwise it stands for any node.
+    pub(super) fn knows_leaders(&self, state: &State) -> bool {
+        !state.timeline.leaders.is_empty()
+            || self.system.roles().iter().any(|role| role.leader.is_some())
+    }
+
+    pub(super) fn note_leader(&self, state: &mut State, member: Member, is_leader: bool) {
+        if std::mem::replace(&mut state.node(member).is_leader, is_leader) == is_leader {
+            return;
+        }
+        let at_ns = self.world.now_ns();
+        if !state.timeline.leaders.is_empty() {
+            self.unsettle(state, member);
+            state.traffic.may_lose_writes(at_ns);
+        }
+        if is_leader {
+            let term = state.timeline.leaders.len() as u64 + 1;
+            state.timeline.leaders.push(Leadership { at_ns, term, member: member.into() });
+            state.raise(|trigger| *trigger == Trigger::LeaderElected, Some(member));
+            self.world.notify();
+        }
+        state.show_role(member, at_ns);
+    }
+
+    pub(super) fn note_leader_line(&self, state: &mut State, member: Member, text: &str) {
+        let Some(LeaderTest::Lines { from, until }) = self.leader_test(member) else { return };
+        let has_any = |lines: &[String]| {
+            lines.iter().any(|line| text.contains(&on_host(line, Host::Member(member))))
+        };
+        if has_any(until) {
+            self.note_leader(state, member, false);
+        } else if has_any(from) {
+            let peers = self.system.members_of(Some(self.system.role_name(member)));
+            for peer in peers.into_iter().filter(|peer| {
+                *peer != member && until.is_empty() && u32::from(*peer) <= self.plan.members
+            }) {
+                self.note_leader(state, peer, false);
+            }
+            self.note_leader(state, member, true);
+        }
+    }
+
+    pub(super) fn start_leader_tests(&self) {
+        for member in Member::all(self.plan.members) {
+            if let Some(LeaderTest::Command(command)) = self.leader_test(member) {
+                self.world.spawn(self.clone().poll_leader(member, command.clone()));
+            }
+        }
+    }
+
+    /// Each node has its own host for this, so that one that hangs delays no other.
+    async fn poll_leader(self, member: Member, command: NodeCommand) {
+        let host = Host::Client(ClientNumber::traffic(100 + u16::from(member.number())));
+        while !self.state().traffic.is_final && self.state().findings.is_empty() {
+            let started_ns = self.state().node(member).started_ns;
+            if started_ns.is_some() {
+                let result =
+                    self.run_beside(host, &command, member, self.plan.traffic.deadline_ns).await;
+                let state = &mut *self.state();
+                // A node that does not answer may still consider itself the leader.
+                if let Some(result) = result.filter(|_| state.node(member).started_ns == started_ns)
+                {
+                    self.note_leader(state, member, result.is_ok());
+                }
+            }
+            self.until(self.world.now_ns() + POLL_NS, |_| false).await;
+        }
+    }
+}
