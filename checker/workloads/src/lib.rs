@@ -2,6 +2,7 @@
 //!
 //! `mettle` and `mettle-check` both push [`Operation`]s, in Jepsen's form, into a [`History`]. So a run and the file
 //! that it writes get the same verdict. `docs/models.md` has the rules of each [`Model`].
+#![doc(hidden)]
 
 mod bank;
 mod counter;

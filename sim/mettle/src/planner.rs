@@ -1,5 +1,6 @@
 //! Draws plans that any system can run, and validates those from files.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use mettle_plans::planner::{rule_of, step_of};
@@ -69,7 +70,7 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
 
 /// Gives each occurrence of a fault that names a role one of that role's nodes.
 fn draw_role_target(plan: &mut Plan, scenario: &Scenario, system: &System, target: &RoleTarget) {
-    let RoleTarget { rule, step, part, ref role } = *target;
+    let RoleTarget { rule, step, part, ref role, .. } = *target;
     let written_id = scenario.faults[rule].steps().nth(step).and_then(|step| step.id);
     let is_occurrence = |id: u32| {
         written_id
@@ -164,10 +165,10 @@ fn tape(plan: &Plan, system: &System, quiet: Range<u64>) -> Tape {
             starts.push((at_ns, StepName { client, lane: 0, ordinal }));
         }
     }
+    starts.sort_unstable();
     if !system.workload.kind().is_sequential() {
         gather_into_bursts(&mut starts, plan);
     }
-    starts.sort_unstable();
     let mut draw = Draw::new(streams.open("operations", 0, 0), plan.traffic.keys, 0);
     let step = |(at_ns, name)| Step {
         name,
@@ -189,12 +190,21 @@ fn gather_into_bursts(starts: &mut [(u64, StepName)], plan: &Plan) {
     let streams = Streams::new(plan.seed);
     let mut stream = streams.open("bursts", 0, 0);
     let period_ns = plan.traffic.pace_ns * [0, 1, 2, 2, 4, 4, 8, 8][stream.below(8) as usize];
-    let spread_ns = (BURST_SPREAD_NS << stream.below(6)).min(period_ns);
-    for (at_ns, name) in starts.iter_mut().filter(|_| period_ns > 0) {
-        let burst = *at_ns / period_ns;
-        let delay_ns = streams.open("burst", name.client.into(), burst).below(spread_ns);
-        *at_ns = (burst * period_ns + delay_ns).min(plan.duration_ns - 1);
+    if period_ns == 0 {
+        return;
     }
+    let spread_ns = (BURST_SPREAD_NS << stream.below(6)).min(period_ns);
+    let mut counts = BTreeMap::new();
+    for (at_ns, name) in starts.iter_mut() {
+        let burst = *at_ns / period_ns;
+        // The clients take turns, so that operations that are drawn together, on the same keys, also run together.
+        let turn: &mut u64 = counts.entry((burst, name.client)).or_default();
+        let delay_ns =
+            *turn * spread_ns + streams.open("burst", name.client.into(), burst).below(spread_ns);
+        *turn += 1;
+        *at_ns = (burst * period_ns + delay_ns.min(period_ns - 1)).min(plan.duration_ns - 1);
+    }
+    starts.sort_unstable();
 }
 
 /// Parses a plan from a file, and rejects it if this system cannot run it.

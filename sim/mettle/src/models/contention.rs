@@ -22,7 +22,7 @@ impl Contention {
         Contention {
             steps_max: [2, 4, 4, 8][draw.below(4) as usize],
             read_percent: [30, 50, 50, 70][draw.below(4) as usize],
-            writes_per_key: 2 << draw.below(5),
+            writes_per_key: [2, 2, 4, 4, 4, 8, 8, 32][draw.below(8) as usize],
             is_skewed: draw.below(2) == 0,
             live: (0..keys).map(|key| (key, 0)).collect(),
             next_key: keys,

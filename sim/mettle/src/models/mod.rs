@@ -73,6 +73,7 @@ pub trait Model: 'static {
 /// What a model's operations mean, which decides how its history is checked and written.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Kind {
     /// Only its sequential specification says that.
     Specified,

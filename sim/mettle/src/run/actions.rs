@@ -20,7 +20,8 @@ use crate::role::Main;
 use crate::rules::{CONVERGE, violation};
 use crate::system::TIMED_OUT;
 
-const OPERATOR: Host = Host::Client(ClientNumber::OPERATOR);
+/// The tests for a leader have the hosts after this one.
+const OPERATOR: Host = Host::Client(ClientNumber::traffic(100));
 /// The pause before another attempt at an undo (ns).
 const RETRY_NS: u64 = SECOND / 2;
 /// How long an action that had to wait for another also waits for a leader (ns).

@@ -2,7 +2,9 @@
 #![allow(clippy::unwrap_used, reason = "the helpers are test code too")]
 #![forbid(unsafe_code)]
 
+mod actions;
 mod macros;
+mod models;
 mod options;
 mod reports;
 mod roles;

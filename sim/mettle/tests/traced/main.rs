@@ -9,6 +9,8 @@ mod engines;
 mod failures;
 mod holds;
 mod nodes;
+mod operators;
+mod own_checkers;
 mod programs;
 mod project;
 mod redis;
