@@ -11,16 +11,23 @@ use crate::tools::{self, succeeds};
 
 pub(crate) const DIRECTORY: &str = "sim/examples/systems";
 
-/// Each example, with its unsafe setting.
-const EXAMPLES: [(&str, &str); 4] = [
-    ("redis", "appendfsync=everysec"),
-    ("postgres", "synchronous_commit=off"),
-    ("nats", "sync_interval=2m"),
-    ("zookeeper", "reads=plain"),
+/// Each example, with its unsafe setting and the check which that fails.
+const EXAMPLES: [(&str, &str, &str); 9] = [
+    ("redis", "appendfsync=everysec", "linearizability"),
+    ("postgres", "synchronous_commit=off", "linearizability"),
+    ("nats", "sync_interval=2m", "linearizability"),
+    ("zookeeper", "reads=plain", "linearizability"),
+    ("postgres-transactions", "level=repeatable-read", "G2-item"),
+    ("mariadb-transactions", "snapshot=OFF", "isolation"),
+    ("sentinel", "window=0s", "consistency"),
+    ("zookeeper-membership", "reads=plain", "linearizability"),
+    ("etcd-upgrade", "reads=serializable", "linearizability"),
 ];
 
 /// The packages of Debian 12, each with a file that it installs.
-const PACKAGES: [(&str, &str); 4] = [
+const PACKAGES: [(&str, &str); 6] = [
+    ("etcd-server", "/usr/bin/etcd"),
+    ("mariadb-server-core", "/usr/sbin/mariadbd"),
     ("python3", "/usr/bin/python3"),
     ("redis-server", "/usr/bin/redis-server"),
     ("postgresql-15", "/usr/lib/postgresql/15/bin/postgres"),
@@ -34,7 +41,9 @@ const UNSAFE_SEEDS: &str = "0..30";
 pub(crate) fn check(root: &Path) -> bool {
     let nats = tools::directory(root, "nats");
     let nats = tools::from_unstable(root, "unpack_one", &nats, &["nats-server"]);
-    let (Some(site), Some(nats)) = (install(root), nats) else { return false };
+    let (Some(site), Some(nats), Some(etcd)) = (install(root), nats, tools::etcd_3_5(root)) else {
+        return false;
+    };
     if !cargo::run(root, "mettle", &["build", "--release", "-p", "mettle", "--bin", "mettle"]) {
         return false;
     }
@@ -43,17 +52,20 @@ pub(crate) fn check(root: &Path) -> bool {
         sweep.arg("sweep").arg(root.join(DIRECTORY).join(name).with_extension("toml"));
         sweep.args(["--seeds", seeds, "--shrink-seconds", "0", "--report-dir"]);
         sweep.arg(target(root).join("simulations").join(name));
-        sweep.arg(format!("--set=site={}", site.display()));
+        sweep.arg(match name {
+            "etcd-upgrade" => format!("--set=new={}", etcd.join("etcd").display()),
+            _ => format!("--set=site={}", site.display()),
+        });
         let server = format!("--set=server={}", nats.join("usr/sbin/nats-server").display());
         sweep.args((name == "nats").then_some(server));
         sweep
     };
-    let results = EXAMPLES.map(|(name, setting)| {
+    let results = EXAMPLES.map(|(name, setting, check)| {
         let failed = sweep(name, UNSAFE_SEEDS).args(["--set", setting]).output();
         let printed = failed.iter().flat_map(|it| [&it.stdout, &it.stderr]);
         let printed: String = printed.map(|it| String::from_utf8_lossy(it)).collect();
-        let is_caught = failed.is_ok_and(|it| it.status.code() == Some(1))
-            && printed.contains("linearizability");
+        let is_caught =
+            failed.is_ok_and(|it| it.status.code() == Some(1)) && printed.contains(check);
         if !is_caught {
             eprintln!("ci: systems FAILED: {name} with {setting} is not caught:\n{printed}");
         }
@@ -85,7 +97,7 @@ mod tests {
     fn every_example_is_run_with_the_unsafe_setting_that_it_names() {
         let files = crate::tidy::files(&crate::workspace_root(), "toml");
         assert_eq!(files.iter().filter(|it| it.starts_with(DIRECTORY)).count(), EXAMPLES.len());
-        for (name, setting) in EXAMPLES {
+        for (name, setting, _) in EXAMPLES {
             let file = crate::workspace_root().join(format!("{DIRECTORY}/{name}.toml"));
             assert!(std::fs::read_to_string(file).unwrap().contains(setting), "{name}");
         }

@@ -28,11 +28,13 @@ pub(crate) struct Parser<'a> {
     /// The byte offset by which the current form must end to stay within `LONGEST`.
     until: usize,
     pub(crate) is_json: bool,
+    /// The elements of the open lists. Each list is then allocated once, which keeps the heap from fragmenting.
+    elements: Vec<Edn>,
 }
 
 impl<'a> Parser<'a> {
     pub(crate) fn new(text: &'a str) -> Self {
-        Parser { text, at: 0, line: 1, until: usize::MAX, is_json: false }
+        Parser { text, at: 0, line: 1, until: usize::MAX, is_json: false, elements: Vec::new() }
     }
 
     /// Parses the next form.
@@ -172,20 +174,22 @@ impl<'a> Parser<'a> {
 
     fn list(&mut self, close: char, depth: u32) -> Result<Vec<Edn>, String> {
         self.next();
-        let mut list = Vec::new();
+        let first = self.elements.len();
         loop {
             self.skip()?;
             if self.peek() == Some(close) {
                 self.next();
-                return Ok(list);
+                return Ok(self.elements.drain(first..).collect());
             }
-            list.push(self.value(depth + 1)?);
+            let element = self.value(depth + 1)?;
+            self.elements.push(element);
         }
     }
 
     fn string(&mut self) -> Result<Edn, String> {
         self.next();
-        let mut text = String::new();
+        let rest = &self.text[self.at..];
+        let mut text = String::with_capacity(rest.find(['"', '\\']).unwrap_or(0));
         loop {
             match self.next() {
                 None => return Err("a string is not closed".to_owned()),

@@ -12,8 +12,8 @@ use std::ops::Range;
 use mettle_checker::display::row::Row;
 use mettle_checker::history::History;
 use mettle_page::scene::Scene;
-use mettle_scenarios::Plan;
 use mettle_scenarios::time::MILLISECOND;
+use mettle_scenarios::{Plan, fault};
 use serde::Serialize;
 
 use crate::commands::Commands;
@@ -108,6 +108,12 @@ pub fn detailed_page_of_rows(
     page.run["annotations"] = serde_json::json!(details.annotations);
     page.run["focus_ns"] = serde_json::json!(details.focus_ns);
     page.run["commands"]["export"] = serde_json::json!(details.export);
+    for fault in page.faults.iter_mut().filter(|fault| fault.family.is_none()) {
+        // An action of the test has a name of its own.
+        let planned = plan.faults.iter().find(|planned| planned.id == fault.id);
+        let kind = planned.and_then(|planned| fault::named(planned.fault.word()));
+        fault.family = kind.map(|(family, _)| family.name);
+    }
     page.run["cycle"] = details.cycle.clone();
     page.run["allowed"] = serde_json::json!(details.allowed);
     page.scene = Scene::new(rows, data::stage(plan, verdict, timeline));

@@ -50,7 +50,7 @@ pub struct Clients {
     pub role: Option<String>,
     /// What they run.
     pub program: Program,
-    /// The file and the line of their command.
+    /// The file and the line of the table.
     pub place: String,
     /// The isolation level of transactions.
     pub isolation: Option<String>,
@@ -108,7 +108,7 @@ impl Clients {
             count: table.number("count", 1..=99)?.unwrap_or(2) as u16,
             model,
             role: role.map(|role| role.value.to_owned()),
-            place: place(table),
+            place: place(table, "[clients]"),
             isolation: table.string("isolation")?.map(|level| context.fill(level.value)),
             assume: table.texts("assume")?.map(filled).unwrap_or_default(),
             stale_reads_ns: tolerance(table, "stale_reads", context)?,

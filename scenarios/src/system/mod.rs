@@ -376,14 +376,14 @@ fn script(
         phase,
         on,
         name: if table.has("name") { table.required("name")? } else { program.command[0].clone() },
-        place: place(table),
+        place: place(table, "command"),
         program,
     })
 }
 
-/// Returns the file and the line of a table's command.
-fn place(table: &Section<'_>) -> String {
-    let place = table.complain("command", "");
+/// Returns the file and the line of a key, or of its table if that lacks it.
+fn place(table: &Section<'_>, key: &str) -> String {
+    let place = table.complain(key, "");
     format!("{}:{}", Path::new(&place.file).file_name().unwrap_or_default().display(), place.line)
 }
 

@@ -9,6 +9,7 @@ use mettle_world::member::Member;
 use serde_json::Value;
 
 use crate::Answer;
+use crate::job::PlannedCall;
 
 /// Maximum length of an operation's or a reply's text, in characters.
 pub(crate) const TEXT_CHARS: usize = 200;
@@ -77,6 +78,8 @@ pub(crate) struct Record {
     pub(crate) node: Option<Member>,
     /// Why it did not happen, if the client has given a reason.
     pub(crate) refusal: Option<String>,
+    /// Its client in the plan, if it is a planned operation.
+    pub(crate) client: Option<u16>,
     pub(crate) is_final: bool,
 }
 
@@ -92,8 +95,14 @@ impl Record {
             abandoned: None,
             node: None,
             refusal: None,
+            client: None,
             is_final: false,
         }
+    }
+
+    pub(crate) fn planned_call(&self, id: u64) -> Option<PlannedCall> {
+        let end = self.returned.or(self.abandoned).unwrap_or(self.call);
+        Some(PlannedCall { id, client: self.client?, time: self.call.at_ns..end.at_ns })
     }
 
     pub(crate) fn outcome(&self) -> Outcome {

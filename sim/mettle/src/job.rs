@@ -1,6 +1,7 @@
 //! The protocol between a test and the child process that performs one run.
 
 use std::io::{self, Read};
+use std::ops::Range;
 use std::path::PathBuf;
 
 use mettle_plans::shrink::FaultActivation;
@@ -110,6 +111,16 @@ pub(crate) enum Stuck {
     Counting([u64; 2]),
 }
 
+/// The call of one of a plan's operations.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct PlannedCall {
+    /// Its id in the history.
+    pub(crate) id: u64,
+    pub(crate) client: u16,
+    /// From the call until the client went on (ns).
+    pub(crate) time: Range<u64>,
+}
+
 /// The result of a run that has a verdict.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Judged {
@@ -117,6 +128,8 @@ pub(crate) struct Judged {
     pub(crate) strikes: Vec<FaultActivation>,
     /// The holds that a failed run has drawn, as entries for its plan.
     pub(crate) holds: Vec<PlannedFault>,
+    /// The calls of a failed run, in their order.
+    pub(crate) calls: Vec<PlannedCall>,
     pub(crate) crashes: Vec<Crash>,
     /// The events just before and just after [`Output::around_ns`].
     pub(crate) events: [Vec<String>; 2],

@@ -90,7 +90,10 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     if holds::are_drawn(&job.plan) && !verdict.findings.is_empty() {
         holds = holds::as_entries(&ended.state.holds, ended.state.origin_ns);
     }
+    let records = (0..).zip(&ended.state.traffic.history).filter(|_| !verdict.findings.is_empty());
+    let calls = records.filter_map(|(id, record)| record.planned_call(id)).collect();
     let judged = Judged {
+        calls,
         verdict,
         executables,
         strikes: strikes.chain(holds::strikes(&ended.state.holds)).collect(),

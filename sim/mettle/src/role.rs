@@ -109,7 +109,7 @@ impl Role {
         Role { leader: Some(LeaderTest::Lines { from: vec![line.to_owned()], until }), ..self }
     }
 
-    /// Takes a node for the leader while this command succeeds. It runs on another host, twice a second.
+    /// Takes a node for the leader while this command succeeds. It runs on another host, up to twice a second.
     pub fn leader_command(self, command: impl Fn(Node) -> Command + Send + Sync + 'static) -> Role {
         Role { leader: Some(LeaderTest::Command(Arc::new(command))), ..self }
     }

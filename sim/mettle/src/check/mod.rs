@@ -7,7 +7,7 @@ use std::time::Duration;
 use mettle_reports::verdict::{Finding, Status};
 use mettle_workloads::{History, Promises, Verdict};
 
-use crate::history::{Record, quote};
+use crate::history::{Impossible, Record, quote};
 use crate::models::custom::{Check, Operation, Violation};
 use crate::models::{Crashes, Kind, bank};
 use crate::run::Traffic;
@@ -88,6 +88,11 @@ fn by_rules(
         _ => History::new(model),
     };
     for (id, record) in traffic.history.iter().enumerate() {
+        if let Answer::Ok(reply) = &record.answer
+            && let Some(Impossible { wanted }) = reply.value.downcast_ref()
+        {
+            return Err((id, format!("the client must return {wanted}")));
+        }
         let mut operation = jepsen::operation(id, record, system.workload);
         if system.workload.kind() == Kind::Register && operation.function == "cas" {
             "write".clone_into(&mut operation.function);

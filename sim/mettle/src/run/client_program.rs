@@ -69,9 +69,23 @@ fn reply(model: &str, verb: &str, result: &Value) -> Result<Reply, &'static str>
             Deserialize::deserialize(result).or(Err("a list of appended values"))?,
         )),
         ("log", _) => Reply::new(log::Reply::Done),
+        (_, "add" | "transfer" | "enqueue" | "release") if model != "custom" => {
+            Reply { text: "Done".to_owned(), ..Reply::new(()) }
+        }
+        _ if model != "custom" && has_quoted_number(result) => {
+            return Err("numbers, and not strings");
+        }
         // The other checks read the result itself.
         _ => Reply { text: cut(&result.to_string(), TEXT_CHARS), ..Reply::new(()) },
     })
+}
+
+/// Such a value would pass for one that the system has made up.
+fn has_quoted_number(result: &Value) -> bool {
+    match result {
+        Value::Array(elements) => elements.iter().any(has_quoted_number),
+        _ => result.as_str().is_some_and(|text| text.parse::<i64>().is_ok()),
+    }
 }
 
 impl Run {

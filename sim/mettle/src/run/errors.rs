@@ -184,7 +184,12 @@ impl Run {
         let last = match failed {
             Failed::Error(error) => quote(error),
             Failed::Timeout => "timed out".to_owned(),
-            Failed::Refused => "did not happen".to_owned(),
+            Failed::Refused => {
+                match record.and_then(|id| state.traffic.history[id].refusal.as_ref()) {
+                    Some(reason) => format!("did not happen: {}", quote(reason)),
+                    None => "did not happen".to_owned(),
+                }
+            }
             Failed::Unreachable(error) => format!("cannot connect: {}", quote(error)),
         };
         let reason = format!(

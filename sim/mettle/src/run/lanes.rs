@@ -13,7 +13,7 @@ use mettle_world::stream::Streams;
 use serde_json::Value;
 
 use super::read_back::ReadBack;
-use crate::history::{Moment, Record, Reply};
+use crate::history::{Moment, Record, Reply, quote};
 use crate::models::transactions::keys_of;
 pub(super) use crate::process::FINAL;
 use crate::system::System;
@@ -182,7 +182,8 @@ impl Traffic {
             self.last_process
         });
         let record = Record::new(process, Value::clone(&step.op), self.moment(now_ns));
-        self.history.push(Record { is_final: step.purpose == Purpose::Final, ..record });
+        let client = (step.purpose == Purpose::Planned).then_some(number);
+        self.history.push(Record { client, is_final: step.purpose == Purpose::Final, ..record });
         self.history.len() - 1
     }
 
@@ -206,7 +207,11 @@ impl Traffic {
             }
             (Purpose::Final, Answer::Unknown(error)) => self.last_error = Some(error.clone()),
             (Purpose::Final, Answer::DidNotHappen) => {
-                self.last_error = Some("it is rejected".to_owned());
+                let reason = self.history[id]
+                    .refusal
+                    .as_deref()
+                    .map(|reason| format!(": {}", quote(reason)));
+                self.last_error = Some(format!("it is rejected{}", reason.unwrap_or_default()));
             }
             _ => {}
         }

@@ -12,6 +12,8 @@ use crate::system_file::on_host;
 
 /// The pause between two runs of a node's command (ns).
 const POLL_NS: u64 = SECOND / 2;
+/// The further pause while the cluster has a leader and no fault disturbs it, because each run is costly (ns).
+const CALM_NS: u64 = 2 * SECOND;
 
 impl State {
     /// Returns the running node of `among` that most recently became leader, and still considers itself that.
@@ -107,6 +109,10 @@ impl Run {
                 }
             }
             self.until(self.world.now_ns() + POLL_NS, |_| false).await;
+            let is_calm = |state: &State| {
+                state.leader(|_| true).is_some() && self.is_steady(state, self.world.now_ns())
+            };
+            self.until(self.world.now_ns() + CALM_NS, |state| !is_calm(state)).await;
         }
     }
 }

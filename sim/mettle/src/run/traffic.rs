@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use mettle_scenarios::time::SECOND;
+use mettle_scenarios::time::{MILLISECOND, SECOND};
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
+use mettle_world::stream::Streams;
 use mettle_world::trace::Kind;
 
 use super::client_program::ClientProgram;
@@ -21,6 +22,10 @@ use crate::system::{Caller, NewClient, Shape, TIMED_OUT};
 const HOLD: Duration = Duration::from_millis(40);
 /// For this long after a node's restart, the reads try that node again instead of the next (ns).
 const LISTEN_NS: u64 = SECOND / 2;
+/// Half of the clients get one of these as the largest further delay of a request (ns).
+const DISTANCES_NS: [u64; 3] = [2 * MILLISECOND, 6 * MILLISECOND, 12 * MILLISECOND];
+/// That delay is at most the deadline divided by this, because an operation may need many requests.
+const DEADLINE_SHARE: u64 = 150;
 
 impl Run {
     /// Starts a process for each client of a cluster.
@@ -34,6 +39,9 @@ impl Run {
                 nodes.retain(|node| clients.role.as_ref().is_none_or(|role| role == node.role()));
                 // The program has the lane's own host.
                 host = Host::Client(ClientNumber::watcher(lane));
+            }
+            if lane != FINAL && self.has_sessions() {
+                self.place_client(lane);
             }
             let first = usize::from(lane) % nodes.len();
             nodes.rotate_left(first);
@@ -54,6 +62,21 @@ impl Run {
                 std::mem::forget(caller);
                 String::new()
             });
+        }
+    }
+
+    /// Puts some clients far from the nodes. Many anomalies need one transaction that stays open while several others run.
+    fn place_client(&self, lane: u16) {
+        let mut stream = Streams::new(self.plan.seed).open("client distance", lane.into(), 0);
+        let Some(&distance_ns) =
+            DISTANCES_NS.get(stream.below(2 * DISTANCES_NS.len() as u64) as usize)
+        else {
+            return;
+        };
+        let mut latency = self.world.net.config().latency;
+        latency.jitter_ns += distance_ns.min(self.plan.traffic.deadline_ns / DEADLINE_SHARE);
+        for node in Member::all(self.plan.members).map(Host::Member) {
+            self.world.net.set_latency(client_host(lane), node, latency);
         }
     }
 

@@ -11,7 +11,7 @@
 //! | `profile` | tries a failure on the journalled file system |
 //! | `export` | writes a crashed node's disk |
 //! | `summary`, `failure` | describe the runs that passed, and the one that failed |
-//! | `shrink`, `why` | drive the searches of `mettle-plans` |
+//! | `shrink`, `focus`, `why` | drive the searches of `mettle-plans` |
 //! | `divergence` | finds where two runs of one plan differ |
 //! | `arguments`, `command` | the commands of `cargo mettle` |
 //! | `standalone` | the command `mettle`, which tests a system file |
@@ -22,6 +22,7 @@ mod command;
 mod divergence;
 mod export;
 mod failure;
+mod focus;
 mod from_file;
 mod generator;
 mod groups;

@@ -19,7 +19,7 @@ use mettle_sweep::{Circumstances, Limits, PlanSize, pool};
 use super::cause::{fired_faults, signature};
 use super::failure::{describe, wanted};
 use super::runner::Runner;
-use super::{Failure, Problem, say};
+use super::{Failure, Problem, focus, say};
 use crate::check::OF_HISTORY;
 use crate::holds;
 use crate::job::Judged;
@@ -83,6 +83,17 @@ impl Runs<'_> {
             Ok(Some(hit)) => hit.smallest,
             _ => begin,
         }
+    }
+
+    /// Keeps only the operations around those that the finding cites, if that preserves it.
+    fn focus(&mut self, begin: Smallest) -> Result<Smallest, Problem> {
+        let judged = self.runner.run(&self.runner.job(begin.plan.clone()))?;
+        let finding = shrink::finding(&judged.verdict.findings, self.bucket);
+        let plans = finding
+            .map(|finding| focus::candidates(&begin.plan, &judged, finding))
+            .unwrap_or_default();
+        let hit = self.first(plans.len(), &|index| Some(plans[index].clone()), None);
+        Ok(hit.ok().flatten().map_or(begin, |hit| hit.smallest))
     }
 
     /// Returns false for a reduction that could make a correct system fail in the same way.
@@ -202,6 +213,9 @@ impl Runner {
             };
             if holds::are_drawn(original) {
                 begin = runs.list_holds(begin, &judged.holds);
+            }
+            if OF_HISTORY.contains(&bucket.checker.as_str()) {
+                begin = runs.focus(begin)?;
             }
             let mut search = Search::new(begin, &mut runs);
             is_complete = shrink::shrink(&mut search, &bucket).is_ok();

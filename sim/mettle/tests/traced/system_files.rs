@@ -54,6 +54,17 @@ fn an_impossible_value_is_a_violation() {
 }
 
 #[test(needs(PTRACE))]
+fn a_mistake_of_a_client_is_named_for_any_model() {
+    for (name, model, rest, code, part) in [
+        ("quoted", "set", r#""ok":["1"]"#, 1, "the client must return numbers, and not strings"),
+        ("stepless", "list-append", r#""ok":[]"#, 1, "expected the steps of the request"),
+        ("refusing", "set", r#""fail":"syntax error""#, 2, "it is rejected: syntax error"),
+    ] {
+        run(name, &[IDLE, &clients(rest), &format!("model = '{model}'")], code, &[part]);
+    }
+}
+
+#[test(needs(PTRACE))]
 fn a_client_that_prints_nothing_is_told_to_flush() {
     let project = |name, script| {
         Project::new(
