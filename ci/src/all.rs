@@ -52,7 +52,7 @@ pub(crate) enum Part {
     Executables,
     /// The crates that use the simulator as a library
     Example,
-    /// Redis, PostgreSQL, NATS and ZooKeeper, each with a safe and an unsafe setting
+    /// The examples of real servers, each with a safe and an unsafe setting
     Systems,
     /// Small programs with one classic bug each are caught, and their corrected twins pass
     Bugs,

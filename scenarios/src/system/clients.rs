@@ -104,8 +104,10 @@ impl Clients {
                 .remedy("write `generator = [\"PROGRAM\", \"ARGUMENT\", …]`")
                 .into());
         }
+        // An anomaly often needs three or four transactions on one key at once.
+        let usual_count = if ["list-append", "rw-register"].contains(&model) { 10 } else { 2 };
         Ok(Clients {
-            count: table.number("count", 1..=99)?.unwrap_or(2) as u16,
+            count: table.number("count", 1..=99)?.unwrap_or(usual_count) as u16,
             model,
             role: role.map(|role| role.value.to_owned()),
             place: place(table, "[clients]"),

@@ -22,6 +22,7 @@ mod registers_by_key;
 mod run_binary;
 mod sabotage;
 mod string_histories;
+mod workloads;
 #[path = "../../../tests/it/world/mod.rs"]
 mod world;
 
