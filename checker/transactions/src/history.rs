@@ -43,6 +43,7 @@ pub enum Step {
 
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Outcome {
     /// It took effect.
     Committed,

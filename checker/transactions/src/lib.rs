@@ -34,32 +34,17 @@ mod explain;
 mod graph;
 mod history;
 mod level;
+mod options;
 mod register_order;
 mod report;
 
 pub use history::{History, Model, Outcome, Step, Symbol, Transaction};
 pub use level::Level;
+pub use options::Options;
 pub use register_order::Assumption;
 pub use report::{Anomaly, Edge, Report, listing};
 
 use report::Findings;
-
-/// What a history is checked against. The default is `strict-serializable`, without assumptions.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Options {
-    /// The isolation level that the system promises.
-    pub level: Level,
-    /// What may be assumed about the versions of a register.
-    pub assumptions: Vec<Assumption>,
-}
-
-impl Options {
-    /// Returns the options for a level, without assumptions.
-    pub fn new(level: Level) -> Options {
-        Options { level, assumptions: Vec::new() }
-    }
-}
 
 /// Checks a history. Its work is counted in steps, so the result does not depend on the machine.
 pub fn check(history: &History, options: &Options) -> Report {

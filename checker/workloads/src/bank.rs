@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use mettle_transactions::listing;
 use serde_json::Value;
 
-use crate::{Check, Operation, Tolerance, Verdict, Violation};
+use crate::check::Check;
+use crate::promises::Tolerance;
+use crate::{Operation, Verdict, Violation};
 
 #[derive(Debug, Default)]
 pub(crate) struct Bank {

@@ -1,8 +1,10 @@
 //! Checks that each read of a counter lies between what was acknowledged before it and what was attempted.
 
+use crate::check::Check;
 use crate::operation::Span;
+use crate::promises::Tolerance;
 use crate::verdict::UNREAD;
-use crate::{Check, Moment, Operation, Outcome, Tolerance, Tolerated, Verdict, Violation};
+use crate::{Moment, Operation, Outcome, Tolerated, Verdict, Violation};
 
 #[derive(Debug, Default)]
 pub(crate) struct Counter {

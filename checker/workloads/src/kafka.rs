@@ -5,9 +5,11 @@ use std::ops::Bound::Excluded;
 
 use serde_json::Value;
 
+use crate::check::Check;
 use crate::operation::{Span, elements, text};
+use crate::promises::Tolerance;
 use crate::verdict::{Flaw, Flaws};
-use crate::{Check, Operation, Outcome, Tolerance, Verdict};
+use crate::{Operation, Outcome, Verdict};
 
 const STEPS: &str = r#"expected steps ["send", KEY, VALUE] or ["send", KEY, [OFFSET, VALUE]], and ["poll", {KEY: [[OFFSET, VALUE], …]}]"#;
 

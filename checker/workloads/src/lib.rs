@@ -5,9 +5,11 @@
 #![doc(hidden)]
 
 mod bank;
+mod check;
 mod counter;
 mod kafka;
 mod lock;
+mod model;
 mod operation;
 mod promises;
 mod queue;
@@ -15,70 +17,14 @@ mod transactions;
 mod values;
 mod verdict;
 
-use std::fmt::Debug;
-use std::panic::{RefUnwindSafe, UnwindSafe};
-
 pub use mettle_transactions::{Assumption, Edge, Level, Outcome};
+pub use model::{CONSISTENCY, ISOLATION, Model};
 pub use operation::{Moment, Operation};
 pub use promises::Promises;
 pub use verdict::{Tolerated, Verdict, Violation};
 
+use check::Check;
 use promises::Tolerance;
-
-/// What the operations of a history mean.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Model {
-    /// Transactions that append to lists, and read them.
-    ListAppend,
-    /// Transactions that write registers, and read them.
-    RwRegister,
-    /// A set that only grows.
-    Set,
-    /// A list that only grows at its end.
-    Log,
-    /// Registers, each of whose values is written once.
-    Map,
-    /// A number that only grows.
-    Counter,
-    /// Accounts, and transfers between them.
-    Bank,
-    /// A queue without an order.
-    Queue,
-    /// A lock that gives each holder a fencing token.
-    Lock,
-    /// Logs with offsets and consumers.
-    Kafka,
-}
-
-impl Model {
-    /// Returns whether the operations are transactions.
-    pub fn is_transactional(self) -> bool {
-        matches!(self, Model::ListAppend | Model::RwRegister)
-    }
-
-    /// Returns the name of its check in a verdict.
-    pub fn check_name(self) -> &'static str {
-        if self.is_transactional() { ISOLATION } else { CONSISTENCY }
-    }
-}
-
-/// The name of the check of transactions.
-pub const ISOLATION: &str = "isolation";
-/// The name of the check of the other models.
-pub const CONSISTENCY: &str = "consistency";
-
-/// The check of one model.
-trait Check: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
-    /// Fails if the operation is not one of the model's.
-    fn push(&mut self, operation: &Operation) -> Result<(), String>;
-
-    fn verdict(&self, tolerance: Tolerance<'_>) -> Verdict;
-
-    fn transactions(&self) -> Option<&mettle_transactions::History> {
-        None
-    }
-}
 
 /// The operations of one run.
 #[derive(Debug)]

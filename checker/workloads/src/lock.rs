@@ -5,9 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::check::Check;
 use crate::operation::Span;
+use crate::promises::Tolerance;
 use crate::verdict::{Flaw, Flaws};
-use crate::{Check, Operation, Outcome, Tolerance, Verdict};
+use crate::{Operation, Outcome, Verdict};
 
 #[derive(Debug, Default)]
 pub(crate) struct Lock {

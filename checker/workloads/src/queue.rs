@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use crate::check::Check;
 use crate::operation::{Span, elements, text};
+use crate::promises::Tolerance;
 use crate::verdict::{Flaw, Flaws, UNREAD};
-use crate::{Check, Operation, Outcome, Tolerance, Verdict};
+use crate::{Operation, Outcome, Verdict};
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {

@@ -3,9 +3,11 @@
 use mettle_transactions::{self as checker, Options, Step, Symbol, Transaction};
 use serde_json::Value;
 
+use crate::check::Check;
 use crate::operation::{elements, text};
+use crate::promises::Tolerance;
 use crate::verdict::UNREAD;
-use crate::{Check, Model, Operation, Tolerance, Verdict, Violation};
+use crate::{Model, Operation, Verdict, Violation};
 
 #[derive(Debug)]
 pub(crate) struct Transactions(checker::History);

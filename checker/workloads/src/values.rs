@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use mettle_checker::display::duration;
 use serde_json::Value;
 
+use crate::check::Check;
 use crate::operation::{Span, elements, text};
+use crate::promises::Tolerance;
 use crate::verdict::{Flaw, Flaws, UNREAD};
-use crate::{Check, Model, Moment, Operation, Outcome, Tolerance, Verdict};
+use crate::{Model, Moment, Operation, Outcome, Verdict};
 
 #[derive(Debug)]
 pub(crate) struct Values {

@@ -31,7 +31,9 @@ def perform(request: dict[str, Any]) -> int | None:
         case {"put": [key, value]}:
             post("put", key=encode(key), value=encode(value))
         case {"get": key}:
-            found = post("range", key=encode(key), serializable="serializable" in sys.argv)
+            found = post(
+                "range", key=encode(key), serializable="serializable" in sys.argv
+            )
             return int(b64decode(found["kvs"][0]["value"])) if "kvs" in found else None
     return None
 

@@ -14,7 +14,9 @@ connection: Any = None
 
 def connect(node: str) -> None:
     global connection
-    connection = pymysql.connect(host=node, user="root", read_timeout=2, ssl_disabled=True)
+    connection = pymysql.connect(
+        host=node, user="root", read_timeout=2, ssl_disabled=True
+    )
 
 
 def run(statement: str) -> Any:

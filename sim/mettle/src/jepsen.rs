@@ -7,7 +7,6 @@ use serde_json::{Map, Value, json};
 use crate::Answer;
 use crate::history::{Moment, Record, verb_and_argument};
 use crate::models::Kind;
-use crate::run::Traffic;
 use crate::workload::Workload;
 
 /// The fields of an entry, in the order in which they are written.
@@ -79,9 +78,14 @@ fn by_key(result: Value) -> Value {
 pub(crate) struct Entries(Vec<Value>);
 
 impl Entries {
-    pub(crate) fn new(traffic: &Traffic, faults: &[FaultSpan], workload: &dyn Workload) -> Entries {
+    pub(crate) fn new(
+        history: &[Record],
+        losses: &[Moment],
+        faults: &[FaultSpan],
+        workload: &dyn Workload,
+    ) -> Entries {
         let mut entries = Vec::new();
-        for (id, record) in traffic.history.iter().enumerate() {
+        for (id, record) in history.iter().enumerate() {
             let Operation { function, input, output, outcome, commit, .. } =
                 operation(id, record, workload);
             let mut entry = json!({
@@ -94,7 +98,7 @@ impl Entries {
             entry["type"] = match outcome {
                 Outcome::Committed => "ok",
                 Outcome::Aborted => "fail",
-                Outcome::Unknown => "info",
+                _ => "info",
             }
             .into();
             entry["value"] = output;
@@ -107,7 +111,7 @@ impl Entries {
             entries.push((record.returned.or(record.abandoned).unwrap_or(never), entry));
         }
         let nemesis = |function: &str, target: Option<&str>| json!({"process": "nemesis", "type": "info", "f": function, "value": target});
-        entries.extend(traffic.losses.iter().map(|loss| (*loss, nemesis("crash", None))));
+        entries.extend(losses.iter().map(|loss| (*loss, nemesis("crash", None))));
         for FaultSpan { name, target, start_ns, end_ns, .. } in faults {
             for (verb, at_ns) in [("start", Some(*start_ns)), ("stop", *end_ns)] {
                 let entry = nemesis(&format!("{verb}-{name}"), Some(target));

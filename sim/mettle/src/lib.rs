@@ -55,6 +55,7 @@
 //! Requires Linux with glibc. `docs/any-system.md` in Mettle's repository is the manual.
 
 mod action;
+mod answer;
 mod check;
 mod client;
 mod condition;
@@ -63,6 +64,7 @@ mod engine;
 mod executables;
 mod fault_list;
 mod history;
+mod history_check;
 mod holds;
 mod jepsen;
 mod job;
@@ -70,6 +72,7 @@ mod known;
 mod lead_up;
 pub mod models;
 mod node;
+mod planned_actions;
 mod planner;
 mod process;
 mod promises;
@@ -90,7 +93,8 @@ mod verdict;
 mod workload;
 
 pub use action::Action;
-pub use client::{Answer, Client, Engine, Error};
+pub use answer::Answer;
+pub use client::{Client, Engine, Error};
 #[doc(inline)]
 pub use mettle_libc::Command;
 pub use mettle_probes::{always, buggify, probe, sometimes};

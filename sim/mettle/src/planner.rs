@@ -17,7 +17,7 @@ use serde_json::Value;
 use crate::scenario::{NODES_MAX, PROBES, names_of, probes, require_topology};
 use crate::schedule::{append_quiet, prepend_quiet, steady_ns};
 use crate::system::System;
-use crate::{Draw, Role, action, holds};
+use crate::{Draw, Role, holds, planned_actions};
 
 /// The clients slow down so that a quiet period has at most about this many operations.
 const QUIET_STEPS: u64 = 1000;
@@ -62,7 +62,7 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
     for target in &system.role_targets {
         draw_role_target(&mut plan, scenario, system, target);
     }
-    let draws_faults = action::plan::draw(&mut plan, system) || scenario.swarm.is_some();
+    let draws_faults = planned_actions::draw(&mut plan, system) || scenario.swarm.is_some();
     let quiet = if draws_faults { add_quiet_period(&mut plan, scenario, system) } else { 0..0 };
     plan.tape = Some(tape(&plan, system, quiet));
     plan
@@ -219,7 +219,7 @@ pub(crate) fn parse(file: &str, text: &str, system: &System) -> Result<Plan, Str
 fn validate(plan: &Plan, system: &System) -> Result<(), String> {
     require_topology(system, plan.members, plan.duration_ns)?;
     let mut faults = plan.faults.iter().filter(|planned| !holds::is_hold(planned));
-    faults.try_for_each(|planned| action::plan::require_known(system, planned))?;
+    faults.try_for_each(|planned| planned_actions::require_known(system, planned))?;
     holds::validate(plan)?;
     for step in plan.tape.iter().flat_map(|tape| &tape.steps) {
         if !(1..100).contains(&step.name.client) {

@@ -26,7 +26,7 @@ use crate::run::{self, Ended, State};
 use crate::system::System;
 use crate::system_file::with_keys;
 use crate::verdict::verdict;
-use crate::{check, crash, holds, lead_up, promises, rules, schedule, stacks};
+use crate::{crash, history_check, holds, lead_up, promises, rules, schedule, stacks};
 
 /// The events that a report lists. Thread switches are only hashed.
 const LISTED: [Kind; 5] = [Kind::Net, Kind::Disk, Kind::Client, Kind::Fault, Kind::Process];
@@ -61,7 +61,7 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         record.row(id, ask, is_write)
     });
     let rows: Vec<Row> = rows.collect();
-    let (of_history, checked) = check::history(system, &ended.state.traffic);
+    let (of_history, checked) = history_check::check(system, &ended.state.traffic);
     ended.state.counters.extend(promises::counters(checked.tolerated));
     ended.state.not_checked.extend(checked.not_checked.iter().map(|(what, _)| *what));
     let first = of_history.into_iter().find(|finding| {
@@ -284,7 +284,12 @@ impl Report<'_> {
         write("log.txt", &state.timeline.log)?;
         write("trace.txt", &listing(&mut lines.iter().map(Line::to_string)))?;
         write("history.txt", &listing(&mut rows.iter().map(line)))?;
-        let entries = Entries::new(&state.traffic, &state.timeline.faults, self.system.workload);
+        let entries = Entries::new(
+            &state.traffic.history,
+            &state.traffic.losses,
+            &state.timeline.faults,
+            self.system.workload,
+        );
         write("history.json", &entries.json())?;
         write("history.edn", &entries.edn())?;
         write(

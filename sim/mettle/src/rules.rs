@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use mettle_reports::verdict::{Finding, Status};
 use mettle_scenarios::file::read_text;
@@ -121,4 +122,14 @@ pub(crate) fn violation(check: &str, at_ns: u64, record: Option<usize>, reason: 
         at_ns: Some(at_ns),
         records,
     }
+}
+
+/// Converts the argument of a builder's method, and panics unless it is in range.
+#[track_caller]
+pub(crate) fn limit_ns(method: &str, limit: Duration) -> u64 {
+    assert!(
+        !limit.is_zero() && limit <= Duration::from_hours(1),
+        "`{method}` must be above zero and at most an hour, not {limit:?}"
+    );
+    limit.as_nanos() as u64
 }

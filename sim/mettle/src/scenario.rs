@@ -17,9 +17,9 @@ use mettle_scenarios::system::keys as system_keys;
 use mettle_scenarios::{Loader, Scenario};
 
 use crate::fault_list::{self, require_supported};
-use crate::script::SCRIPTS_MAX;
+use crate::script::{Main, Phase, SCRIPTS_MAX, Script};
 use crate::system::System;
-use crate::{Role, action};
+use crate::{Role, planned_actions};
 
 pub(crate) const NODES_MAX: u32 = 128;
 
@@ -153,9 +153,25 @@ pub(crate) fn require_limits(system: &System) -> Result<(), String> {
         "all nodes join later: let at least one start at once".to_owned()
     } else {
         system.rules.promises.parse(system.workload.kind())?;
-        system.scripts.iter().try_for_each(|script| script.validate(system))?;
-        return action::plan::validate(system);
+        system.scripts.iter().try_for_each(|script| require_nodes(script, system))?;
+        return planned_actions::validate(system);
     })
+}
+
+/// Fails if a script cannot run on the nodes that it names.
+fn require_nodes(script: &Script, system: &System) -> Result<(), String> {
+    let Main::OnNodes(role, _) = script.main else { return Ok(()) };
+    let nodes = system.members_of(Some(role));
+    let problem = if nodes.is_empty() {
+        "names a role that no node has"
+    } else if script.phase != Phase::Restart
+        && !nodes.into_iter().all(|member| system.is_traced(member))
+    {
+        "runs on a node, which must be a command or `.isolated()`"
+    } else {
+        return Ok(());
+    };
+    Err(format!("{script} at {} {problem}", script.site))
 }
 
 /// Fails unless a run of this size and length has each role in full. A single role may have any size.

@@ -14,7 +14,6 @@ use serde::de::DeserializeOwned;
 use crate::engine::Opened;
 use crate::role::NodeCommand;
 use crate::rules::{FINAL_CHECK, SCRIPT, SETUP};
-use crate::system::System;
 use crate::{Error, Node};
 
 /// Maximum number of scripts in all phases together.
@@ -66,21 +65,6 @@ impl Script {
             main()
         };
         harness.end_script(script, result.err());
-    }
-
-    pub(crate) fn validate(&self, system: &System) -> Result<(), String> {
-        let Main::OnNodes(role, _) = self.main else { return Ok(()) };
-        let nodes = system.members_of(Some(role));
-        let problem = if nodes.is_empty() {
-            "names a role that no node has"
-        } else if self.phase != Phase::Restart
-            && !nodes.into_iter().all(|member| system.is_traced(member))
-        {
-            "runs on a node, which must be a command or `.isolated()`"
-        } else {
-            return Ok(());
-        };
-        Err(format!("{self} at {} {problem}", self.site))
     }
 
     /// Returns the check that its failure violates.

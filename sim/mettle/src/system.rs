@@ -9,12 +9,13 @@ use mettle_world::member::Member;
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 
+use crate::check::typed;
 use crate::condition::Condition;
 use crate::engine::Open;
 use crate::history::Reply;
 use crate::rules::Rules;
 use crate::script::{Phase, Script};
-use crate::workload::{Workload, typed};
+use crate::workload::Workload;
 use crate::{Action, Answer, Client, Node, Role, role};
 
 /// What performs a cluster's operations.

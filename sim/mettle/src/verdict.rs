@@ -13,10 +13,10 @@ use mettle_scenarios::Plan;
 use mettle_world::trace::{Keep, Kind, Trace};
 
 use crate::FileSystem;
-use crate::action::plan::name_of;
-use crate::check;
+use crate::history_check;
 use crate::holds;
 use crate::lead_up::lead_up;
+use crate::planned_actions::name_of;
 use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS};
 use crate::run::{Ended, State};
 use crate::system::System;
@@ -67,7 +67,7 @@ pub(crate) fn verdict(
     }
     let first = findings.first();
     let examined = [
-        (check::name(system), operations.ok),
+        (history_check::name(system), operations.ok),
         (NO_PANIC, totals.threads),
         (NO_ERROR, state.service.examined),
         (NO_HANG, state.service.examined),

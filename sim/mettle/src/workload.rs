@@ -6,6 +6,7 @@ use mettle_checker::display::cut;
 use mettle_reports::verdict::Finding;
 use serde_json::Value;
 
+use crate::check::typed;
 use crate::history::{Record, Reply, TEXT_CHARS, text, verb_and_argument};
 use crate::models::{Crashes, Kind};
 use crate::{Draw, Model, check};
@@ -97,10 +98,6 @@ pub(crate) fn workload<M: Model>() -> &'static dyn Workload {
 
 fn json(op: impl serde::Serialize) -> Value {
     serde_json::to_value(op).expect("a model's operations serialize as JSON")
-}
-
-pub(crate) fn typed<M: Model>(op: &Value) -> M::Op {
-    serde::Deserialize::deserialize(op).expect("the plan's operations were validated")
 }
 
 impl<M: Model> Workload for Erased<M> {

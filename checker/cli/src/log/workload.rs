@@ -185,7 +185,7 @@ fn row(
     let (outcome, say) = match outcome {
         Outcome::Committed => (history::Outcome::Ok, "done"),
         Outcome::Aborted => (history::Outcome::Fail, "failed"),
-        Outcome::Unknown => (history::Outcome::Unknown, "no response"),
+        _ => (history::Outcome::Unknown, "no response"),
     };
     Row {
         id,

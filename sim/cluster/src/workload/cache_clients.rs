@@ -104,7 +104,7 @@ async fn operate(run: &RunContext, mut client: CacheClient, candidate: &Candidat
             }
             Operation::LeadUntilLost { slowdown_ms } => {
                 let slowdown_ns = u64::from(slowdown_ms) * MILLISECOND;
-                let term = Term { hold: Duration::from_secs(60), resigns: true, slowdown_ns };
+                let term = Term { hold: Duration::from_mins(1), resigns: true, slowdown_ns };
                 campaign(run, candidate, &name, term).await;
             }
         }

@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use mettle_reports::verdict::{Finding, Status};
 use mettle_search::{Call, Limits, Model as _, Outcome, Stuck, search};
 
-use super::LINEARIZABILITY;
+use super::{LINEARIZABILITY, typed};
 use crate::history::{Impossible, Record, text};
 use crate::models::Crashes;
-use crate::workload::typed;
 use crate::{Answer, Model};
 
 /// The evidence for a violation has at most this many of the last writes that fit, and of the operations that do not.

@@ -31,8 +31,12 @@ impl Run {
         let Some(program) = checker.filter(|_| self.state().findings.is_empty()) else { return };
         let command = {
             let state = self.state();
-            let entries =
-                Entries::new(&state.traffic, &state.timeline.faults, self.system.workload);
+            let entries = Entries::new(
+                &state.traffic.history,
+                &state.traffic.losses,
+                &state.timeline.faults,
+                self.system.workload,
+            );
             command(program, HOST)
                 .file("/history.json", entries.json())
                 .file("/history.edn", entries.edn())

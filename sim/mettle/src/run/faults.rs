@@ -16,8 +16,8 @@ use mettle_world::stream::{FaultId, Streams};
 use mettle_world::trace::Kind;
 
 use super::Run;
-use crate::action::plan::{action_of, name_of};
 use crate::node::Harness as _;
+use crate::planned_actions::{action_of, name_of};
 
 impl Scheduler for Run {
     type Planned = PlannedFault;

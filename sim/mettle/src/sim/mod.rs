@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use mettle_scenarios::time::written;
 
 use crate::engine::Opened;
-use crate::rules::{NO_ERROR, NO_ESCAPE, NO_EXIT, NO_HANG, NO_PANIC};
+use crate::rules::{NO_ERROR, NO_ESCAPE, NO_EXIT, NO_HANG, NO_PANIC, limit_ns};
 use crate::scenario::Source;
 use crate::system::{self, NewClient, Shape, System};
 use crate::tools::{self, Test};
@@ -411,13 +411,4 @@ impl Sim {
         self.0.enter(false);
         self.0.run()
     }
-}
-
-#[track_caller]
-pub(crate) fn limit_ns(method: &str, limit: Duration) -> u64 {
-    assert!(
-        !limit.is_zero() && limit <= Duration::from_hours(1),
-        "`{method}` must be above zero and at most an hour, not {limit:?}"
-    );
-    limit.as_nanos() as u64
 }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::{Sim, limit_ns};
+use super::Sim;
+use crate::rules::limit_ns;
 
 /// What the system promises. By default, that is the most that its model can check. A promise that does not apply to the
 /// model ends the test with an error.

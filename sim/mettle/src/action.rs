@@ -1,7 +1,5 @@
 //! The steps of an operator, which a run takes as it does faults.
 
-pub(crate) mod plan;
-
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,8 +8,8 @@ use mettle_scenarios::system::Place;
 use mettle_scenarios::time::SECOND;
 
 use crate::role::Main;
+use crate::rules::limit_ns;
 use crate::script::on_tokio;
-use crate::sim::limit_ns;
 use crate::{Command, Error, Node};
 
 /// A step of an operator, such as a failover, a change of membership or an upgrade. See [`Sim::action`](crate::Sim::action).
