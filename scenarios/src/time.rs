@@ -118,6 +118,14 @@ pub fn parse_ns(text: &str) -> Result<u64, String> {
     ns.ok_or_else(|| format!("`{text}` is longer than a day"))
 }
 
+/// Parses a time in a run, as a command line gives it. A bare number is in seconds.
+#[doc(hidden)]
+pub fn parse_moment_ns(text: &str) -> Result<u64, String> {
+    let unit = if text.trim_end().ends_with(|c: char| c.is_ascii_digit()) { "s" } else { "" };
+    let ns = parse_ns(&format!("{}{unit}", text.trim()));
+    ns.map_err(|_| "expected a simulated time, such as 5.4s or 870ms".to_owned())
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;

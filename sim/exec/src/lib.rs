@@ -32,6 +32,6 @@ pub use machines::{Machines, check_support};
 pub use mettle_kernel::holds::Names;
 pub use mettle_kernel::{Event, ExitStatus, Notice, Totals};
 pub use mettle_ptrace::Support;
-pub use process::{Escape, Process};
+pub use process::{Ending, Escape, Process, ProcessView, ThreadView, Watcher, watch};
 #[cfg(feature = "symbols")]
 pub use symbols::{find_functions, functions_at};

@@ -122,6 +122,11 @@ impl Machines {
         self.used.hashes()
     }
 
+    /// Describes the sockets of a host.
+    pub fn list_sockets(&self, host: Host) -> Vec<String> {
+        self.kernel.lock().list_sockets(host)
+    }
+
     pub fn totals(&self) -> Totals {
         self.kernel.lock().totals
     }

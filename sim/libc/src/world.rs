@@ -1,15 +1,17 @@
 //! The harness's interface to a simulated world: it starts, kills and pauses processes, and waits.
 
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 use std::time::Duration;
 
+use mettle_debugger::{NodeStill, Target};
 use mettle_kernel::holds::Holds;
 use mettle_kernel::scheduler::{Deadline, Wait};
 use mettle_kernel::{Event, ExitStatus, Kernel, Notice, Sys, Totals};
 use mettle_world::clock::{Clocks, WALL_START_NS};
-use mettle_world::disk::{DiskHandle, PowerLoss, PowerLossEffect, Profile};
+use mettle_world::disk::{DiskHandle, PowerLoss, PowerLossEffect, Profile, Volume};
 use mettle_world::host::Host;
 use mettle_world::member::Member;
 use mettle_world::net::NetHandle;
@@ -187,8 +189,7 @@ impl World {
         host: Host,
         command: impl FnOnce() -> Command + Send + 'static,
     ) -> Option<usize> {
-        let leader = backend::lock().running_on(host).filter(|id| traced::contains(*id))?;
-        Some(traced::visit(leader, command))
+        Some(traced::visit(traced_leader(host)?, command))
     }
 
     /// Kills a [visitor](World::start_visitor) that still runs.
@@ -293,6 +294,28 @@ impl World {
         in_kernel(|sys| inspect::stacks(sys, host))
     }
 
+    /// Describes the traced processes of `host`, its sockets and its unsynced files. The run should end afterwards.
+    #[doc(hidden)]
+    pub fn describe(&self, host: Host) -> NodeStill {
+        let leader = traced_leader(host);
+        let unsynced = host.member().map(|member| self.disk.with(member, Volume::list_unsynced));
+        let sockets = backend::lock().list_sockets(host);
+        NodeStill {
+            name: host.to_string(),
+            processes: leader.map(traced::describe).unwrap_or_default(),
+            sockets,
+            unsynced: unsynced.unwrap_or_default(),
+            output: Vec::new(),
+        }
+    }
+
+    /// Writes a core file of a traced process, and returns the lines that tell how to open it.
+    #[doc(hidden)]
+    pub fn write_core(&self, target: Target, path: PathBuf) -> Result<Vec<String>, String> {
+        let leader = traced_leader(target.host()).ok_or_else(|| target.absence())?;
+        traced::write_core(leader, target, path)
+    }
+
     /// Selects the file system of all disks. It affects only power losses, so runs are equal up to the first one.
     pub fn set_file_system(&self, profile: Profile) {
         *backend::locked(&PROFILE) = profile;
@@ -329,6 +352,11 @@ fn enter(stall_timeout: Duration) -> Result<(), Escape> {
     ordinary_threads::await_sleep(stall_timeout / 2)?;
     raw::enter(backend::HANDLERS)
         .map_err(|error| Escape::new(format!("cannot install a seccomp filter: {error}")))
+}
+
+/// Returns the first process of `host`, if it runs and is traced.
+fn traced_leader(host: Host) -> Option<usize> {
+    backend::lock().running_on(host).filter(|id| traced::contains(*id))
 }
 
 fn check_before_end(host: Host) {

@@ -1,6 +1,7 @@
 //! Runs one child process: sends it its input, then collects its output and resource usage.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
+use std::os::fd::AsFd as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{ChildStderr, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -15,6 +16,16 @@ use crate::Interrupt;
 /// Begins a line of a child's stderr that the user should see while it runs.
 #[doc(hidden)]
 pub const NOTICE: &str = "mettle-notice ";
+
+/// Makes the parent of this process show a line at once.
+#[doc(hidden)]
+pub fn announce(line: &str) {
+    // A simulated thread may hold the lock of the standard error.
+    let stderr = io::stderr().as_fd().try_clone_to_owned().map(std::fs::File::from);
+    let _ = stderr.and_then(|mut stderr| {
+        stderr.write_all(format!("{NOTICE}{}\n", printable(line)).as_bytes())
+    });
+}
 
 /// Interval at which the parent checks for an interrupt to forward to the child.
 const INTERRUPT_POLL: Duration = Duration::from_millis(50);

@@ -95,8 +95,14 @@ pub struct Process {
 }
 
 impl Process {
-    pub(super) fn pid(&self) -> usize {
+    /// Returns the id that the programs of its host see.
+    pub fn pid(&self) -> usize {
         self.pid
+    }
+
+    /// Returns its arguments, separated by spaces.
+    pub fn command_line(&self) -> String {
+        String::from_utf8_lossy(&self.program.1).replace('\0', " ").trim_end().to_owned()
     }
 
     /// Returns the file name of its executable.
@@ -124,7 +130,7 @@ pub struct Thread {
     pub(super) entropy: Stream,
     /// The calls that took no time, since its last other system call.
     pub(super) free_calls: u32,
-    pub(super) cpu_ns: u64,
+    pub cpu_ns: u64,
     pub name: String,
     /// Its latest system call, and when it made that (ns).
     pub call: c_long,

@@ -4,11 +4,11 @@
 
 use libc::user_regs_struct as Registers;
 
-use super::breakpoint::INT3;
 use super::{Guest, Stop, ThreadId};
 use crate::error::Result;
 use crate::raw::vdso;
 use crate::spin::can_step;
+use crate::tracee::INT3;
 
 /// The most atomic instructions that are known in one guest. Each costs a breakpoint whenever a thread looks for one.
 const ATOMICS_MAX: usize = 24;
@@ -101,7 +101,7 @@ impl Guest {
         for _ in 0..steps + DETOUR_MAX {
             let Registers { rip, .. } = *self.registers(thread);
             let code = self.code_at(rip);
-            let can_wait = !vdso::RESERVED.contains(&rip) && !Guest::is_in_shortcut(rip, &code);
+            let can_wait = !vdso::is_added_code(rip) && !Guest::is_within_patch(&code);
             if can_wait && steps == 0 || !self.step_over(thread, &code)? {
                 return Ok(can_wait);
             }

@@ -6,9 +6,7 @@ use libc::user_regs_struct as Registers;
 
 use super::{Guest, ThreadId};
 use crate::error::Result;
-use crate::tracee::{Event, Tracee};
-
-pub(super) const INT3: u8 = 0xcc;
+use crate::tracee::{Event, INT3, Tracee};
 
 #[derive(Clone, Default)]
 pub(super) struct Breakpoints {
@@ -45,7 +43,8 @@ impl Breakpoints {
 impl Guest {
     /// Returns the address at which the program's own entry point is loaded.
     pub fn entry(&self) -> u64 {
-        self.entry
+        let entry = self.auxiliary_vector.iter().find(|entry| entry[0] == libc::AT_ENTRY);
+        entry.map_or(0, |entry| entry[1])
     }
 
     /// Moves a thread at a breakpoint back over `code_bytes` of code, which has pushed `stack_bytes`. It stops there

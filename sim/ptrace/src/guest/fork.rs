@@ -18,6 +18,7 @@ impl Guest {
             tracee: self.tracee.fork()?,
             page,
             cpu: self.cpu.fork(),
+            auxiliary_vector: self.auxiliary_vector.clone(),
             sites: self.sites.clone(),
             breakpoints: self.breakpoints.clone(),
             threads: Threads([(ThreadId::MAIN, thread)].into()),

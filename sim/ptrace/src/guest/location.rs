@@ -2,7 +2,7 @@
 
 use super::{Guest, ThreadId};
 use crate::error::Result;
-use crate::tracee::Mapping;
+use crate::snapshot::Mapping;
 
 /// The number of callers that are looked for, and the words of the stack in which.
 const CALLERS: usize = 2;
@@ -53,7 +53,7 @@ impl Guest {
             Some(code) => code,
             unread => {
                 let mut mappings = self.tracee.mappings()?;
-                mappings.retain(|mapping| mapping.is_private_code && mapping.name.starts_with('/'));
+                mappings.retain(Mapping::is_file_code);
                 unread.insert(mappings)
             }
         };

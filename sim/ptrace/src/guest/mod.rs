@@ -4,6 +4,7 @@ mod approach;
 mod breakpoint;
 mod counting;
 mod cpu;
+mod debug;
 mod entropy;
 mod fork;
 mod location;
@@ -15,13 +16,15 @@ mod start;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use libc::user_regs_struct as Registers;
 
 use crate::error::{Error, Result};
 use crate::raw::vdso::{self, Clock, SharedPage};
-use crate::tracee::{Event, Mapping, Tracee};
+use crate::snapshot::{Mapping, ThreadId};
+use crate::tracee::{Event, Tracee};
 use crate::{raw, spin, tuning};
 pub use approach::Goal;
 use cpu::{Cpu, Instruction};
@@ -34,15 +37,6 @@ const TICK: Duration = Duration::from_millis(4);
 const PERIOD_PER_TICK: usize = 16;
 /// The end of a process's address space.
 const ADDRESS_END: u64 = (1 << 47) - raw::PAGE;
-
-/// A thread of one guest. Using it after [`Guest::remove_thread`] panics.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ThreadId(u64);
-
-impl ThreadId {
-    /// The thread that a guest starts with.
-    pub const MAIN: ThreadId = ThreadId(0);
-}
 
 /// A system call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -101,7 +95,7 @@ pub struct Guest {
     tracee: Tracee,
     page: SharedPage,
     cpu: Cpu,
-    entry: u64,
+    auxiliary_vector: Arc<[[u64; 2]]>,
     /// The `syscall` instructions that have been examined for a shortcut.
     sites: BTreeSet<u64>,
     breakpoints: breakpoint::Breakpoints,
@@ -137,6 +131,7 @@ impl Guest {
         goal: Option<Goal<'_>>,
     ) -> Result<Stop> {
         tuning::match_traps();
+        self.update_debugger(thread)?;
         let mut previous = None;
         if self.loaded != Some(thread) {
             previous = self.loaded.replace(thread);

@@ -6,12 +6,8 @@
 use super::{Guest, ThreadId};
 use crate::error::Result;
 use crate::raw::PAGE;
-use crate::raw::vdso::{self, Answer};
+use crate::raw::vdso::{self, Answer, SITES_MAX, TRAMPOLINES};
 
-/// The most places that are examined in one guest.
-const SITES_MAX: usize = 64;
-/// A trampoline is this far into its site's aligned GiB, which is in a jump's reach and usually free.
-const TRAMPOLINES: u64 = 1 << 20;
 const JUMP_LEN: u64 = 5;
 
 /// Returns the instructions at the end of `code`, if they are known, can run anywhere, and have room for a jump.
@@ -40,10 +36,14 @@ impl Guest {
         self.page.answer_uses(index)
     }
 
-    /// Returns whether an instruction is in a trampoline, or in the middle of code that may become a jump to one.
-    pub(super) fn is_in_shortcut(address: u64, code: &[u8]) -> bool {
-        let trampolines = TRAMPOLINES..TRAMPOLINES + (SITES_MAX as u64 + 1) * PAGE;
-        trampolines.contains(&(address % (1 << 30))) || code.starts_with(b"\x48\x89\xdf\x0f\x05")
+    /// Returns whether an instruction is in the middle of code that may become a jump to a trampoline.
+    pub(super) fn is_within_patch(code: &[u8]) -> bool {
+        code.starts_with(b"\x48\x89\xdf\x0f\x05")
+    }
+
+    /// Returns the addresses of the instructions that the jumps have overwritten in part.
+    pub(super) fn patched(&self) -> impl Iterator<Item = u64> {
+        self.sites.iter().filter(|site| self.code_at(*site - 6)[0] == 0xe9).map(|site| site - 3)
     }
 
     /// Makes the call that a thread has stopped at look for an answer from now on, if its code has a known form.
@@ -60,7 +60,7 @@ impl Guest {
         let start = site - moved.len() as u64;
         // Generated code may move or change.
         let mapping = self.tracee.mappings()?.into_iter().find(|it| it.range.contains(&start));
-        if !mapping.is_some_and(|it| it.is_private_code && it.name.starts_with('/')) {
+        if !mapping.is_some_and(|mapping| mapping.is_file_code()) {
             return Ok(());
         }
         let page = (site >> 30 << 30) + TRAMPOLINES + self.sites.len() as u64 * PAGE;

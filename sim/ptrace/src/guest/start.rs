@@ -54,14 +54,15 @@ impl Guest {
         replace_vdso(&mut tracee, registers.rip & !7)?;
         let support = configure(&mut tracee, program)?;
         let mut random = ChaCha8Rng::seed_from_u64(program.seed);
-        let entry = rewrite_auxiliary_vector(&tracee, registers.rsp, program.user, &mut random)?;
+        let auxiliary_vector =
+            rewrite_auxiliary_vector(&tracee, registers.rsp, program.user, &mut random)?;
         let main =
             Thread { registers, vectors: vectors.clone(), signals: ThreadSignals::default() };
         let mut guest = Guest {
             tracee,
             page,
             cpu: Cpu::new(random),
-            entry,
+            auxiliary_vector: auxiliary_vector.into(),
             breakpoints: Breakpoints::default(),
             threads: Threads([(ThreadId::MAIN, main)].into()),
             newest: ThreadId::MAIN,
@@ -79,7 +80,7 @@ impl Guest {
         };
         if !support.fixes_cpu {
             for mapping in guest.tracee.mappings()? {
-                if mapping.is_private_code && mapping.name.starts_with('/') {
+                if mapping.is_file_code() {
                     guest.trap_entropy(mapping.range)?;
                 }
             }
@@ -149,13 +150,13 @@ pub(super) fn start_timer(tracee: &mut Tracee) -> Result<()> {
     tracee.require("start its timer", libc::SYS_setitimer, &args).map(drop)
 }
 
-/// Returns the program's entry point.
+/// Returns the new entries.
 fn rewrite_auxiliary_vector(
     tracee: &Tracee,
     stack: u64,
     user: u32,
     random: &mut ChaCha8Rng,
-) -> Result<u64> {
+) -> Result<Vec<[u64; 2]>> {
     // The stack holds the number of arguments, then the arguments and the environment, each ending with a null.
     let [count] = tracee.read_words(stack)?;
     let mut at = stack + (count + 2) * 8;
@@ -163,7 +164,7 @@ fn rewrite_auxiliary_vector(
         at += 8;
     }
     at += 8;
-    let mut entry_point = 0;
+    let mut entries = Vec::new();
     while let [key @ 1..=u64::MAX, value] = tracee.read_words(at)? {
         let entry = match key {
             libc::AT_RANDOM => {
@@ -175,18 +176,15 @@ fn rewrite_auxiliary_vector(
             libc::AT_HWCAP => [key, BASE_FEATURES.into()],
             libc::AT_HWCAP2 | libc::AT_SECURE => [key, 0],
             libc::AT_MINSIGSTKSZ => [key, libc::MINSIGSTKSZ as u64],
-            libc::AT_ENTRY => {
-                entry_point = value;
-                [key, value]
-            }
-            libc::AT_PHDR..libc::AT_ENTRY
+            libc::AT_PHDR..=libc::AT_ENTRY
             | libc::AT_PLATFORM
             | libc::AT_CLKTCK
             | libc::AT_EXECFN => [key, value],
             _ => [libc::AT_IGNORE, 0],
         };
         tracee.write_words(at, entry)?;
+        entries.push(entry);
         at += 16;
     }
-    Ok(entry_point)
+    Ok(entries)
 }

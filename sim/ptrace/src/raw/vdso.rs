@@ -33,6 +33,17 @@ pub(crate) const RESERVED: Range<u64> = CLOCK..IMAGE + PAGE;
 /// The call by which the vDSO asks for more reads. Linux does not use this number.
 pub(crate) const BUDGET_CALL: i64 = 0x00c1_0c00;
 
+/// The most system calls of one guest that are examined for a shortcut to the vDSO.
+pub(crate) const SITES_MAX: usize = 64;
+/// The trampoline of a shortcut is this far into its site's aligned GiB, which is in a jump's reach and usually free.
+pub(crate) const TRAMPOLINES: u64 = 1 << 20;
+
+/// Returns whether an address is in the vDSO or in a trampoline.
+pub(crate) fn is_added_code(address: u64) -> bool {
+    let trampolines = TRAMPOLINES..TRAMPOLINES + (SITES_MAX as u64 + 1) * PAGE;
+    RESERVED.contains(&address) || trampolines.contains(&(address % (1 << 30)))
+}
+
 std::arch::global_asm!(
     include_str!("vdso.s"),
     clock = const CLOCK,

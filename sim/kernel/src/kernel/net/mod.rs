@@ -9,6 +9,7 @@ mod connect;
 mod inbox;
 mod interfaces;
 mod lifecycle;
+mod listing;
 mod message;
 mod netlink;
 mod options;

@@ -10,9 +10,11 @@ mod process;
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
+use mettle_debugger::Target;
 use mettle_exec::Machines;
 pub use mettle_exec::functions_at;
 use mettle_kernel::process::ProcessId;
@@ -138,6 +140,32 @@ pub(crate) fn stacks(id: ProcessId) -> Vec<ThreadStack> {
         Ok(())
     });
     std::mem::take(&mut locked(&stacks))
+}
+
+/// Lets `look` see a traced process, on the tracer's thread.
+fn look_at<T: Send + 'static>(
+    id: ProcessId,
+    look: impl FnOnce(&mettle_exec::Process) -> T + Send + 'static,
+) -> T {
+    let result = Arc::new(Mutex::new(None));
+    let shared = result.clone();
+    on_tracer(move |processes| {
+        *locked(&shared) = Some(look(&processes[&id].future));
+        Ok(())
+    });
+    locked(&result).take().expect("the tracer has done the job")
+}
+
+pub(crate) fn describe(id: ProcessId) -> Vec<String> {
+    look_at(id, mettle_debugger::describe_processes)
+}
+
+pub(crate) fn write_core(
+    id: ProcessId,
+    target: Target,
+    path: PathBuf,
+) -> Result<Vec<String>, String> {
+    look_at(id, move |host| mettle_debugger::write_core(host, &target, &path))
 }
 
 /// Reaps the real processes, which a container without `init` would not do.

@@ -32,7 +32,7 @@ const ASSERTIONS: [&str; 2] = ["/dev/antithesis/sdk.jsonl", "/dev/antithesis"];
 pub(super) struct Process {
     pub(super) id: ProcessId,
     host: Host,
-    future: mettle_exec::Process,
+    pub(super) future: mettle_exec::Process,
     due: Arc<Due>,
     inbox: Rc<RefCell<Inbox>>,
 }

@@ -45,6 +45,18 @@ pub(crate) fn stacks(_: ProcessId) -> Vec<ThreadStack> {
     Vec::new()
 }
 
+pub(crate) fn describe(_: ProcessId) -> Vec<String> {
+    unreachable!("no process is traced")
+}
+
+pub(crate) fn write_core(
+    _: ProcessId,
+    _: mettle_debugger::Target,
+    _: std::path::PathBuf,
+) -> Result<Vec<String>, String> {
+    unreachable!("no process is traced")
+}
+
 pub(crate) fn end_all() {}
 
 pub(crate) fn executables() -> io::Result<Option<Executables>> {

@@ -1,17 +1,23 @@
 //! The real process beneath a guest: runs it, accesses its memory, and makes it execute real system calls.
 
-use std::io::{self, IoSlice, IoSliceMut};
+mod debug;
+
+use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::process::Child;
 
 use libc::user_regs_struct as Registers;
 use nix::sys::ptrace::{self, Options};
 use nix::sys::signal::{Signal, kill};
-use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
+use nix::sys::uio::{RemoteIoVec, process_vm_writev};
 use nix::unistd::Pid;
 
 use crate::error::{BadAddress, Error, Result};
 use crate::raw::{self, vdso};
+use crate::snapshot::{self, Mapping};
+pub use debug::{Debugger, Trap, Traps, WATCHPOINTS_MAX, Watchpoint};
+
+pub(crate) const INT3: u8 = 0xcc;
 
 /// The resume flag only tells how the CPU was interrupted.
 const RESUME_FLAG: u64 = 1 << 16;
@@ -37,16 +43,11 @@ impl Event {
     fn is_trap(&self) -> bool {
         matches!(self, Event::Fault { signal: libc::SIGTRAP, .. })
     }
-}
 
-/// A line of `/proc/PID/maps`.
-pub(crate) struct Mapping {
-    pub(crate) range: Range<u64>,
-    pub(crate) is_writable: bool,
-    pub(crate) is_private_code: bool,
-    /// Where it begins in its file.
-    pub(crate) offset: u64,
-    pub(crate) name: String,
+    /// Returns whether it is the trap of a single step or a watchpoint, as opposed to that of `int3`.
+    fn is_step(&self) -> bool {
+        self.is_trap() && !matches!(self, Event::Fault { code: libc::SI_KERNEL, .. })
+    }
 }
 
 /// A child that is stopped, except within a method. Dropping it kills and reaps it.
@@ -56,13 +57,17 @@ pub(crate) struct Tracee {
     is_reaped: bool,
     /// The real thread's registers, if it has not moved since [`Tracee::run`].
     known: Option<Registers>,
+    pub(crate) attachment: Option<Box<debug::Attachment>>,
 }
 
 impl Tracee {
+    fn new(pid: Pid) -> Tracee {
+        Tracee { pid, is_reaped: false, known: None, attachment: None }
+    }
+
     /// Returns `None` if Linux failed while it loaded the program.
     pub(crate) fn adopt(child: Child) -> Result<Option<Tracee>> {
-        let mut tracee =
-            Tracee { pid: Pid::from_raw(child.id() as i32), is_reaped: false, known: None };
+        let mut tracee = Tracee::new(Pid::from_raw(child.id() as i32));
         if tracee.wait().ok() != Some(libc::SIGTRAP) {
             return Ok(None);
         }
@@ -77,7 +82,7 @@ impl Tracee {
     pub(crate) fn fork(&mut self) -> Result<Tracee> {
         let flags = (libc::CLONE_PARENT | libc::CLONE_PTRACE | libc::SIGCHLD) as u64;
         let pid = Pid::from_raw(self.require("fork", libc::SYS_clone, &[flags])? as i32);
-        let mut child = Tracee { pid, is_reaped: false, known: None };
+        let mut child = Tracee::new(pid);
         child.wait()?;
         Ok(child)
     }
@@ -96,6 +101,13 @@ impl Tracee {
 
     /// Runs from `registers` to the next event. A system call is not executed.
     pub(crate) fn run(&mut self, registers: &mut Registers) -> Result<Event> {
+        if self.attachment.is_some() {
+            return self.run_debugged(registers);
+        }
+        self.run_freely(registers)
+    }
+
+    fn run_freely(&mut self, registers: &mut Registers) -> Result<Event> {
         let rax = registers.rax;
         // Usually only a call's result is new, and one register is cheaper to write than all.
         if self.known.is_some_and(|known| Registers { rax, ..known } == *registers)
@@ -115,7 +127,14 @@ impl Tracee {
     /// Like [`Tracee::run`], but returns `None` after one instruction without an event.
     pub(crate) fn run_instruction(&mut self, registers: &mut Registers) -> Result<Option<Event>> {
         self.load(registers)?;
-        Ok(Some(self.run_past_ticks(ptrace::sysemu_step, registers)?).filter(|it| !it.is_trap()))
+        Ok(Some(self.single_step(registers)?).filter(|event| !event.is_trap()))
+    }
+
+    fn single_step(&mut self, registers: &mut Registers) -> Result<Event> {
+        if self.attachment.is_some() {
+            return self.step_debugged(registers);
+        }
+        self.run_past_ticks(ptrace::sysemu_step, registers)
     }
 
     /// Replaces a byte, even in read-only memory, and returns the old one.
@@ -129,7 +148,7 @@ impl Tracee {
 
     /// Executes one instruction after a tick or a step. Returns false if it faults, as it then will again.
     pub(crate) fn step(&mut self, registers: &mut Registers) -> Result<bool> {
-        Ok(self.run_past_ticks(ptrace::sysemu_step, registers)?.is_trap())
+        Ok(self.single_step(registers)?.is_trap())
     }
 
     /// Executes a real system call, and returns its result or a negated errno.
@@ -214,9 +233,7 @@ impl Tracee {
 
     /// Reads up to the first unreadable page, and returns the length.
     pub(crate) fn read_prefix(&self, address: u64, bytes: &mut [u8]) -> usize {
-        let remote = [RemoteIoVec { base: address as usize, len: bytes.len() }];
-        let Ok(pid) = self.pid() else { return 0 };
-        process_vm_readv(pid, &mut [IoSliceMut::new(bytes)], &remote).unwrap_or(0)
+        self.pid().map_or(0, |pid| snapshot::read_prefix(pid, address, bytes))
     }
 
     pub(crate) fn read(&self, address: u64, bytes: &mut [u8]) -> Result<(), BadAddress> {
@@ -245,21 +262,7 @@ impl Tracee {
     }
 
     pub(crate) fn mappings(&self) -> Result<Vec<Mapping>> {
-        let parse = |line: &str| {
-            let mut fields = line.splitn(6, ' ');
-            let (start, end) = fields.next()?.split_once('-')?;
-            let access = fields.next()?;
-            Some(Mapping {
-                range: u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?,
-                is_writable: access.contains('w'),
-                is_private_code: access == "r-xp",
-                offset: u64::from_str_radix(fields.next()?, 16).ok()?,
-                name: fields.nth(2).unwrap_or_default().trim_start().to_owned(),
-            })
-        };
-        let text = std::fs::read(self.proc_path("maps"))?;
-        let mappings: Option<_> = String::from_utf8_lossy(&text).lines().map(parse).collect();
-        Ok(mappings.ok_or_else(|| io::Error::other("its memory map has an unknown format"))?)
+        Ok(Mapping::all(self.pid)?)
     }
 }
 

@@ -3,6 +3,8 @@
 //! A host has one CPU. It never advances the time itself: before a call is served, the future sleeps for the time
 //! that the thread has used. So the world is never behind a clock reading that could affect it.
 
+mod view;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -23,6 +25,7 @@ use crate::freeze::{Request, ThreadFreeze};
 use crate::guest::{Caller, NewThread, Pause, Space, Traced, mix};
 use crate::start::{self, Loader};
 use crate::thread::{self, End};
+pub use view::{Ending, ProcessView, ThreadView, Watcher, watch};
 
 /// The size of a coroutine's stack, on which the kernel and the command's callbacks run.
 const STACK_BYTES: usize = 1 << 20;
@@ -313,6 +316,9 @@ impl Process {
 
     /// Runs a thread until it pauses. Returns the result of the process, if that has ended.
     fn run(&mut self, id: ThreadId) -> Option<Result<ExitStatus, String>> {
+        if let Some(watcher) = view::watcher() {
+            watcher.before_run(self);
+        }
         let Running { process, coroutine, space, .. } =
             self.threads.get_mut(&id).expect("every thread has a coroutine");
         let process = *process;
@@ -325,6 +331,7 @@ impl Process {
                 self.current = None;
             }
             CoroutineResult::Return(End::Replaced(main)) => {
+                self.announce_end(process, Ending::Replaced);
                 self.remove_threads(process);
                 self.add_thread(main);
             }
@@ -360,6 +367,7 @@ impl Process {
     }
 
     fn end_child(&mut self, process: ProcessId, status: ExitStatus) {
+        self.announce_end(process, Ending::Exit(status));
         self.abandon_mutexes(process);
         self.remove_threads(process);
         let mut kernel = self.kernel.lock();
@@ -420,6 +428,9 @@ impl Future for Process {
         if !matches!(result, Ok(ExitStatus::Code(_))) {
             self.inspect(self.latest);
         }
+        self.announce_all_ends(
+            result.as_ref().map_or(Ending::Killed, |status| Ending::Exit(*status)),
+        );
         self.finish(|kernel, host| {
             kernel.record_exit(host);
             kernel.exit(host);
@@ -430,6 +441,9 @@ impl Future for Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
+        if !std::thread::panicking() {
+            self.announce_all_ends(Ending::Killed);
+        }
         self.finish(Kernel::kill);
     }
 }

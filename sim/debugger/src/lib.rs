@@ -1,0 +1,28 @@
+//! Looks inside the programs that Mettle traces, without changing their run.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `request`, `socket` | what the user asks for, and the socket on which gdb connects |
+//! | `still` | describes a node of a run that has stopped |
+//! | `traced` | stacks, core files and the gdb server; only on x86-64 Linux |
+//!
+//! It exists only for other Mettle crates.
+#![doc(hidden)]
+
+mod request;
+mod socket;
+mod still;
+#[cfg_attr(
+    all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"),
+    path = "traced/mod.rs"
+)]
+#[cfg_attr(
+    not(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64")),
+    path = "untraced.rs"
+)]
+mod traced;
+
+pub use request::{Output, Request, Target};
+pub use socket::Socket;
+pub use still::NodeStill;
+pub use traced::*;
