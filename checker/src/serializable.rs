@@ -47,7 +47,7 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
         if let Err(mismatch) = local_answer(ops, *place, store.at(*revision)) {
             let mut reason = format!(
                 "{} on member {} returned revision {revision} {}",
-                display::describe(record),
+                display::describe_in_full(record),
                 record.member,
                 display::mismatch(&mismatch)
             );

@@ -15,6 +15,8 @@
 mod checked;
 pub mod checks;
 pub mod commands;
+#[doc(hidden)]
+pub mod excerpt;
 #[cfg(test)]
 mod fixture;
 pub mod guarantees;

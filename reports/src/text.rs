@@ -89,6 +89,9 @@ pub struct Options<'a> {
     pub history: Option<&'a History>,
     /// Whether to list everything that was not checked, instead of the largest gaps.
     pub verbose: bool,
+    /// The lines of the members' output that stand out.
+    #[doc(hidden)]
+    pub excerpt: &'a [TimelineEvent],
 }
 
 /// Renders the report, ending with a newline. With `history`, evidence operations are described in full. Without it,
@@ -104,12 +107,12 @@ pub fn page_with_server(
     history: Option<&History>,
     screen: &Screen,
 ) -> String {
-    render(summary, &Options { server, history, verbose: false }, screen)
+    render(summary, &Options { server, history, ..Options::default() }, screen)
 }
 
 /// Renders the report with the given options, ending with a newline.
 pub fn render(summary: &RunSummary, options: &Options<'_>, screen: &Screen) -> String {
-    let Options { server, history, verbose } = *options;
+    let Options { server, history, verbose, excerpt } = *options;
     let mut page = Page { text: String::new(), screen };
     let verdict = &summary.verdict;
     page.head(verdict);
@@ -128,7 +131,7 @@ pub fn render(summary: &RunSummary, options: &Options<'_>, screen: &Screen) -> S
         return page.text;
     };
     page.finding(first);
-    page.evidence(first, &verdict.course, history);
+    page.evidence(first, &crate::excerpt::interleave(&verdict.course, excerpt), history);
     let seen = seen_by_clients(&verdict.findings);
     if let Some(seen) = seen {
         let line = display::fitted(&format!("clients saw {}", brief(seen, 1)), screen.width - 2);

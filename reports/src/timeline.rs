@@ -28,6 +28,14 @@ pub struct Timeline {
     pub placed: Vec<(i64, u64)>,
 }
 
+impl Timeline {
+    /// Returns when the first fault began (ns).
+    #[doc(hidden)]
+    pub fn first_fault_ns(&self) -> Option<u64> {
+        self.faults.iter().map(|span| span.start_ns).min()
+    }
+}
+
 /// An interval during which a fault was active.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultSpan {

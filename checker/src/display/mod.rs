@@ -32,13 +32,24 @@ const NAMED: usize = 4;
 const VALUE_CHARS: usize = 40;
 /// The maximum number of characters shown of a request inside a message.
 const SENTENCE_CHARS: usize = 160;
+/// The same for the request that a message is about.
+const REQUEST_CHARS: usize = 2000;
 
 /// Formats a record's request and client for use inside a message: `put /a=v7 by c3`.
 pub fn describe(record: &Record) -> String {
+    describe_within(record, SENTENCE_CHARS)
+}
+
+/// Like [`describe`], for a request whose response is wrong. Any step of a transaction may be the reason.
+pub(crate) fn describe_in_full(record: &Record) -> String {
+    describe_within(record, REQUEST_CHARS)
+}
+
+fn describe_within(record: &Record, most: usize) -> String {
     if let (Request::LeaseRevoke(lease), EXPIRY_PROCESS) = (&record.request, record.process) {
         return format!("the expiry of lease {}", lease.id);
     }
-    format!("{} by {}", cut(&request(&record.request), SENTENCE_CHARS), who(record.process))
+    format!("{} by {}", cut(&request(&record.request), most), who(record.process))
 }
 
 /// Formats a process id as a client name: `c3`.

@@ -168,7 +168,7 @@ pub(super) fn wrong_response(
     }
     let reason = format!(
         "{} returned at revision {revision} {}{because}",
-        display::describe(record),
+        display::describe_in_full(record),
         display::mismatch(mismatch),
     );
     (reason, evidence)

@@ -17,8 +17,9 @@ use mettle_scenarios::{Plan, fault};
 use serde::Serialize;
 
 use crate::commands::Commands;
+use crate::excerpt::{self, Shapes};
 use crate::timeline::{Annotation, Timeline, Topic};
-use crate::verdict::Verdict;
+use crate::verdict::{TimelineEvent, Verdict};
 
 /// A kind of result that a later command can add to an existing page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +52,9 @@ pub fn annotated_page(
 ) -> String {
     let mut page = data::collect(plan, history, verdict, timeline, commands);
     page.run["annotations"] = serde_json::json!(annotations);
+    let lines =
+        excerpt::select(&timeline.log, verdict, timeline.first_fault_ns(), &Shapes::default());
+    page.run["excerpt"] = serde_json::json!(lines);
     let after_history =
         annotations.iter().filter(|it| matches!(it.topic, Topic::Step | Topic::Call));
     // Only the verdict has the steps and calls that led to a finding after the history.
@@ -93,6 +97,9 @@ pub struct Details {
     /// What the system's weaker promises have allowed.
     #[doc(hidden)]
     pub allowed: String,
+    /// The lines of the nodes' output that stand out.
+    #[doc(hidden)]
+    pub excerpt: Vec<TimelineEvent>,
 }
 
 /// Like [`page_of_rows`], with further details.
@@ -116,6 +123,9 @@ pub fn detailed_page_of_rows(
     }
     page.run["cycle"] = details.cycle.clone();
     page.run["allowed"] = serde_json::json!(details.allowed);
+    page.run["is_own_model"] = true.into();
+    page.run["excerpt"] = serde_json::json!(details.excerpt);
+    page.figures.retain(|(name, ..)| name != "elections" || verdict.leaders > 0);
     page.scene = Scene::new(rows, data::stage(plan, verdict, timeline));
     page.scene.members = u64::from(plan.members);
     if let Some(checker) = &verdict.checker {

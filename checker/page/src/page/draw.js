@@ -172,6 +172,7 @@ function drawMember(member, at) {
   member.was.forEach((now) => drawRole(now, row));
   drawExempt(member, row);
   drawSteps(member, row);
+  if (run.is_own_model) drawServed(member, row);
   for (const down of member.down) {
     const left = toX(down.start), right = Math.max(toX(down.end), left + 3);
     if (right < GUTTER || left > view.width) continue;
@@ -194,6 +195,19 @@ function drawMember(member, at) {
     pen.fillStyle = ink.card;
     box(x + 3, middle - 8, pen.measureText(stop.words).width + 6, 16); pen.fill();
     looseLabel(stop.words, x + 5, middle, ink.bad);
+  }
+}
+
+/** Marks the operations that a node has served, at most one for each pixel. */
+function drawServed(member, row) {
+  let lastX = -Infinity;
+  for (const record of member.served ??= records.filter((record) => record.member === member.number)) {
+    const x = Math.round(toX(record.call));
+    if (x > view.width) break;
+    if (x < GUTTER || x === lastX || !record.shown) continue;
+    lastX = x;
+    pen.fillStyle = record.out ? ink[OUTCOMES[record.out]] : KINDS[record.kind] === "read" ? ink.read : ink.ok;
+    pen.fillRect(x, row.y + row.h - 8, 1.5, 8);
   }
 }
 

@@ -1,5 +1,6 @@
 // The member log tab, with filters for text, member, level and the visible time range.
 const LOG_MOST = 600;
+const LOG_BEFORE = 100;
 let parsed = null;
 /** Parses lines like ` 30.963548 m1  log   INFO  node::event_loop elected`. Other lines continue the previous one. */
 function logLines() {
@@ -34,17 +35,23 @@ function refreshLog() {
   const lines = logLines().filter((line) => (!who || line.who === who) && (!warnings || /WARN|ERROR/.test(line.level))
     && (!stretch || axis !== "time" || line.at >= view.from && line.at <= view.to)
     && (!text || `${line.room} ${line.words}`.toLowerCase().includes(text)));
-  logView.list.replaceChildren(...lines.slice(0, LOG_MOST).map((line) => {
+  // The list opens at the events that led to the finding, and has room for the lines before them.
+  const since = run.excerpt[0]?.at_ns ?? run.course[0]?.at_ns ?? RUN.violation ?? 0;
+  const opening = lines.filter((line) => line.at < since).length;
+  const first = Math.max(0, Math.min(opening - LOG_BEFORE, lines.length - LOG_MOST));
+  logView.list.replaceChildren(...lines.slice(first, first + LOG_MOST).map((line) => {
     const row = make("button", { type: "button", className: line.level.toLowerCase(), title: "Go to this time" },
       make("span", { textContent: clock(line.at, SECOND / 1e6) }), make("b", { textContent: line.who }), make("span", { textContent: line.level }),
-      make("span", {}, make("i", { textContent: line.room }), " " + line.words));
+      make("span", {}, make("i", { textContent: line.room === "output" ? "" : line.room }), " " + line.words));
     row.addEventListener("click", () => visit(line.at));
     row.addEventListener("pointerenter", () => { view.moment = line.at; redraw(); });
     row.addEventListener("pointerleave", () => { view.moment = null; redraw(); });
     return row;
   }));
+  const top = logView.list.children[Math.min(opening, lines.length - 1) - first];
+  if (top) logView.list.scrollTop += top.getBoundingClientRect().top - logView.list.getBoundingClientRect().top;
   const more = lines.length - LOG_MOST;
-  logView.note.textContent = !lines.length ? "No matching log lines." : more > 0 ? `and ${count(more)} more: narrow the filter` : "";
+  logView.note.textContent = !lines.length ? "No matching log lines." : more > 0 ? `${count(more)} more are not shown: narrow the filter` : "";
 }
 /** Updates the URL after the view changes, and the log if it is limited to the visible time range. */
 function followView() {

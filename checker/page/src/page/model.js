@@ -3,7 +3,7 @@ const RUN = JSON.parse(document.getElementById("run").textContent);
 /** Data about a simulator run. The defaults apply to a standalone history. */
 const run = { leaders: [], roles: [], progress: [], courses: {}, stops: [], probes: {}, traffic_end_ns: null, log: "",
   messages: { sent: [], words: [], whole: [] }, guarantees: [], commands: {}, annotations: [], ids: {}, notes: [], not_checked: [],
-  checked: [], also_not_checked: [], unchecked: [], proxy: false, is_jepsen: false, ...RUN.run };
+  checked: [], also_not_checked: [], unchecked: [], proxy: false, is_jepsen: false, is_own_model: false, excerpt: [], ...RUN.run };
 /** Results that the `why` and `shrink` commands added to the page later. */
 const [WHY, SHRUNK] = ["why", "shrunk"].map((id) => JSON.parse(document.getElementById(id).textContent));
 for (const result of [WHY, SHRUNK]) if (result) result.checker = run.ids[result.checker] ?? result.checker;
@@ -17,12 +17,17 @@ const wanted = new URLSearchParams(location.hash.slice(1)).get("finding") ?? WHY
     RUN.findings.unshift(finding);
     Object.assign(RUN, { checker: wanted, violation: finding.at_ns });
     run.focus_ns = null;
+    run.excerpt = [];
   }
 }
-run.course = run.courses[longName(RUN.findings[0]?.checker)] ?? [];
+run.course = [...run.courses[longName(RUN.findings[0]?.checker)] ?? [], ...run.excerpt.map((line) => ({ ...line, isOutput: true }))]
+  .sort((a, b) => a.at_ns - b.at_ns);
 const C = RUN.records;
-const KINDS = C.kinds;
-const OP_NAMES = C.ops.map(([name]) => name), KIND_OF = C.ops.map(([, kind]) => kind);
+/** The operations of a system's own model are only known as reads and writes. */
+const MODEL_TERMS = { get: "read", range: "read", put: "write" };
+const term = (name) => run.is_own_model && MODEL_TERMS[name] || name;
+const KINDS = C.kinds.map(term);
+const OP_NAMES = C.ops.map(([name]) => term(name)), KIND_OF = C.ops.map(([, kind]) => kind);
 const OUTCOMES = ["ok", "fail", "unknown"];
 const [CREATE, CANCEL, RESPONSE, END] = ["watch create", "watch cancel", "watch response", "watch end"]
   .map((name) => OP_NAMES.indexOf(name));

@@ -107,11 +107,11 @@ function findingCard(finding, mark) {
   return card;
 }
 /** Builds a row for an event that is not an operation, such as a fault, election or stop. */
-function momentRow({ at_ns: at, words, topic }) {
+function momentRow({ at_ns: at, words, topic, isOutput }) {
   const tag = topic ? make("b", { textContent: topic.name + " ", style: `color: var(--${topic.colour})` }) : "";
   const row = make("button", { type: "button", title: "Go to this time" }, make("span"),
     make("span", { className: "when", textContent: clock(at, SECOND / 1e6) }),
-    make("span", { className: "moment" }, tag, words));
+    make("span", { className: isOutput ? "moment output" : "moment" }, tag, words));
   row.addEventListener("click", () => visit(at));
   return row;
 }

@@ -1,0 +1,224 @@
+//! Selects the lines of the nodes' output that may explain a finding.
+//!
+//! Most output is routine. A line stands out if no line of its *shape*, which is its words without the numbers, was
+//! printed by a passing run, or by this run before its first fault.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use mettle_checker::display::cut;
+use mettle_scenarios::time::SECOND;
+use serde::{Deserialize, Serialize};
+
+use crate::verdict::{TimelineEvent, Verdict};
+
+/// The file of a report that has its excerpt.
+pub const FILE: &str = "excerpt.json";
+
+const LINES_MAX: usize = 8;
+const LINE_CHARS_MAX: usize = 160;
+/// The words of a line that make its shape. Later ones tend to be data.
+const SHAPE_WORDS_MAX: usize = 10;
+/// The most shapes that are kept of a run.
+const SHAPES_MAX: usize = 10_000;
+/// The output is searched from this long before the first event that led to the finding (ns).
+const LEAD_NS: u64 = SECOND;
+
+/// A timestamp ends within this many words from the start of a line.
+const TIMESTAMP_WORDS: usize = 6;
+/// The fields of a JSON line that say nothing about the event.
+const ROUTINE_FIELDS: [&str; 8] =
+    ["level", "ts", "time", "timestamp", "caller", "logger", "stacktrace", "target"];
+/// The beginnings of words that mark a line as a complaint.
+const ALARMS: [&str; 8] = ["err", "warn", "fatal", "panic", "fail", "corrupt", "lost", "cannot"];
+
+/// The shapes of the lines that a run has printed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shapes(BTreeSet<String>);
+
+impl Shapes {
+    /// Returns those of a report's `log.txt`.
+    pub fn of(log: &str) -> Shapes {
+        let shapes: BTreeSet<String> = parse(log).map(|line| shape(&line.text)).collect();
+        Shapes(shapes.into_iter().take(SHAPES_MAX).collect())
+    }
+}
+
+struct Line<'a> {
+    at_ns: u64,
+    node: &'a str,
+    is_warning: bool,
+    text: String,
+}
+
+/// Reads lines like ` 30.963548 m1  log   INFO  node::event_loop elected`.
+fn parse(log: &str) -> impl Iterator<Item = Line<'_>> {
+    log.lines().filter_map(|mut rest| {
+        let [time, node, topic, level, _source] = [(); 5].map(|()| {
+            let word;
+            (word, rest) = rest.trim_start().split_once(' ').unwrap_or((rest, ""));
+            word
+        });
+        let (seconds, micros) = time.split_once('.').filter(|_| topic == "log")?;
+        let at_ns = seconds.parse::<u64>().ok()?.checked_mul(SECOND)?;
+        let at_ns = at_ns.checked_add(u64::from(micros.parse::<u32>().ok()?) * 1000)?;
+        let is_warning = level != "INFO" || rest.starts_with('{') && !rest.contains(r#""info""#);
+        Some(Line { at_ns, node, is_warning, text: condense(rest) })
+    })
+}
+
+/// Returns a line without its timestamp. Of a JSON object, it returns the message and then the other fields.
+pub fn condense(line: &str) -> String {
+    let line = line.trim();
+    if line.starts_with('{')
+        && let Ok(mut fields) = serde_json::from_str::<serde_json::Map<_, _>>(line)
+        && let Some(serde_json::Value::String(message)) =
+            fields.remove("msg").or_else(|| fields.remove("message"))
+    {
+        fields.retain(|name, _| !ROUTINE_FIELDS.contains(&&**name));
+        let fields = fields.iter().map(|(name, value)| match value.as_str() {
+            Some(text) => format!(" {name}={text}"),
+            None => format!(" {name}={value}"),
+        });
+        return message + &fields.collect::<String>();
+    }
+    let is_time = |word: &&str| {
+        let is_digit = |byte: &u8| byte.is_ascii_digit();
+        let is_match = |part: &[u8]| matches!(part, [hour, b':', m1, m2, b':', second] if [hour, m1, m2, second].into_iter().all(is_digit));
+        word.as_bytes().windows(6).any(is_match)
+    };
+    let time = line.split(' ').take(TIMESTAMP_WORDS).find(is_time);
+    let rest = time.and_then(|time| line.split_once(time)).map(|(_, rest)| rest.trim_start());
+    rest.filter(|rest| !rest.is_empty()).unwrap_or(line).to_owned()
+}
+
+fn shape(text: &str) -> String {
+    let words = text.split(|c: char| !c.is_alphanumeric());
+    let words = words.filter(|word| !word.is_empty() && !word.contains(char::is_numeric));
+    words.take(SHAPE_WORDS_MAX).collect::<Vec<_>>().join(" ")
+}
+
+/// The lines of one shape, near the finding.
+struct Candidate<'a> {
+    first: Line<'a>,
+    nodes: BTreeSet<&'a str>,
+}
+
+impl Candidate<'_> {
+    /// A complaint counts most, and then an event that several nodes report, such as a change of leader.
+    fn weight(&self, shape: &str) -> usize {
+        let lower = shape.to_lowercase();
+        let is_alarm = |word: &str| ALARMS.iter().any(|alarm| word.starts_with(alarm));
+        let complains = self.first.is_warning || lower.split(' ').any(is_alarm);
+        2 * usize::from(complains) + self.nodes.len().min(3)
+    }
+
+    fn event(&self) -> TimelineEvent {
+        let Line { at_ns, node, text, .. } = &self.first;
+        let others: Vec<&str> = self.nodes.iter().copied().filter(|other| other != node).collect();
+        let others = match others[..] {
+            [] => String::new(),
+            [.., _, _, _] => format!(" (and {} others)", others.len()),
+            _ => format!(" (and {})", others.join(", ")),
+        };
+        let words = format!("{node}{others} prints: {}", cut(text, LINE_CHARS_MAX));
+        TimelineEvent { at_ns: *at_ns, words, record: None }
+    }
+}
+
+/// Returns the lines of `log` that stand out before the first finding, in the order of their times.
+///
+/// `first_fault_ns` is when the first fault began, and `usual` has the shapes of a passing run, or none.
+pub fn select(
+    log: &str,
+    verdict: &Verdict,
+    first_fault_ns: Option<u64>,
+    usual: &Shapes,
+) -> Vec<TimelineEvent> {
+    let Some(finding) = verdict.findings.first() else { return Vec::new() };
+    let times = verdict.course.iter().map(|event| event.at_ns).chain(finding.at_ns);
+    let Some((from_ns, until_ns)) = times.clone().min().zip(times.max()) else { return Vec::new() };
+    let from_ns = from_ns.saturating_sub(LEAD_NS);
+    let routine_until_ns = first_fault_ns.unwrap_or(from_ns);
+    let mut routine = BTreeSet::new();
+    let mut candidates = BTreeMap::<String, Candidate<'_>>::new();
+    for line in parse(log).filter(|line| line.at_ns <= until_ns && line.node != "-") {
+        let shape = shape(&line.text);
+        if line.at_ns < routine_until_ns {
+            routine.insert(shape);
+        } else if from_ns <= line.at_ns && !shape.is_empty() && !finding.reason.contains(&line.text)
+        {
+            let node = line.node;
+            candidates
+                .entry(shape)
+                .or_insert(Candidate { first: line, nodes: BTreeSet::new() })
+                .nodes
+                .insert(node);
+        }
+    }
+    let mut ranked: Vec<_> = candidates
+        .iter()
+        .filter(|(shape, _)| !routine.contains(*shape) && !usual.0.contains(*shape))
+        .collect();
+    ranked.sort_by_cached_key(|(shape, candidate)| {
+        Reverse((candidate.weight(shape), candidate.first.at_ns))
+    });
+    let mut events: Vec<_> =
+        ranked.iter().take(LINES_MAX).map(|(_, candidate)| candidate.event()).collect();
+    events.sort_by_key(|event| event.at_ns);
+    events
+}
+
+/// Returns the excerpt of a report. An older one has none.
+pub fn read(report: &std::path::Path) -> Vec<TimelineEvent> {
+    let text = mettle_scenarios::file::read_text(&report.join(FILE)).unwrap_or_default();
+    serde_json::from_str(&text).unwrap_or_default()
+}
+
+/// Returns the events that led to a finding, with the lines of an excerpt among them.
+pub fn interleave(course: &[TimelineEvent], excerpt: &[TimelineEvent]) -> Vec<TimelineEvent> {
+    let mut events = [course, excerpt].concat();
+    events.sort_by_key(|event| event.at_ns);
+    events
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdict::{Finding, Status};
+
+    fn excerpt(log: &str, usual: &str) -> Vec<String> {
+        let mut verdict = crate::fixture::passed().verdict;
+        verdict.findings = vec![Finding {
+            verdict: Status::Broken,
+            checker: "linearizability".to_owned(),
+            reason: "a write is lost".to_owned(),
+            at_ns: Some(9 * SECOND),
+            records: Vec::new(),
+        }];
+        verdict.course =
+            vec![TimelineEvent { at_ns: 5 * SECOND, words: "partition".to_owned(), record: None }];
+        let events = select(log, &verdict, Some(5 * SECOND), &Shapes::of(usual));
+        events.into_iter().map(|event| event.words).collect()
+    }
+
+    #[test]
+    fn only_lines_that_are_new_since_the_first_fault_stand_out() {
+        let log = "  1.000000 m1  log   INFO  output 4:M 01 Jan 2024 00:00:01.000 * saved 3 keys\n\
+                   \x20 6.000000 m2  log   INFO  output 4:M 01 Jan 2024 00:00:06.000 * saved 80 keys\n\
+                   \x20 7.000000 m2  log   INFO  output 5:X 01 Jan 2024 00:00:07.000 # +switch-master 10.0.0.3\n\
+                   \x20 7.100000 m3  log   INFO  output 5:X 01 Jan 2024 00:00:07.100 # +switch-master 10.0.0.3\n\
+                   \x20 8.000000 m1  log   INFO  output compacting\n\
+                   \x20 9.500000 m1  log   INFO  output too late\n";
+        let switch = "m2 (and m3) prints: # +switch-master 10.0.0.3";
+        assert_eq!(excerpt(log, ""), [switch, "m1 prints: compacting"]);
+        assert_eq!(excerpt(log, " 30.000000 m3  log   INFO  output compacting\n"), [switch]);
+    }
+
+    #[test]
+    fn a_json_line_begins_with_its_message() {
+        let line = r#"{"level":"warn","ts":"2024","caller":"a.go:1","msg":"slow fdatasync","took":"1.2s","n":3}"#;
+        assert_eq!(condense(line), "slow fdatasync n=3 took=1.2s");
+        assert_eq!(condense("5 retries left"), "5 retries left");
+    }
+}
