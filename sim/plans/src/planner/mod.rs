@@ -91,10 +91,11 @@ pub fn without_quiet_period(
     Plan { directed_tests: Some(tests), ..plan }
 }
 
-/// Returns the streams that a plan is drawn from. Each swarm shifts the seed by its title. Otherwise a sweep of many
-/// swarms with few seeds would repeat the same choices in each.
+/// Returns the streams that a plan is drawn from. Each swarm shifts the seed by the name of its file. Otherwise a
+/// sweep of many swarms with few seeds would repeat the same choices in each.
 fn streams(scenario: &Scenario, seed: u64) -> Streams {
-    let shift = |_| Streams::new(0).open(&scenario.title, 0, 0).below(1 << 40);
+    let file = scenario.name.rsplit('/').next().unwrap_or_default();
+    let shift = |_| Streams::new(0).open(file, 0, 0).below(1 << 40);
     Streams::new(seed.wrapping_add(scenario.swarm.as_ref().map_or(0, shift)))
 }
 

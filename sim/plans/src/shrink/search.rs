@@ -217,25 +217,39 @@ impl<'t> Search<'t> {
         self.thin_by(part, least..=usize::MAX)
     }
 
+    /// Removes halves and then single elements, in one pass each.
+    pub(super) fn thin_once(&mut self, part: &dyn Part) -> Result<(), Stop> {
+        let half = part.count(&self.smallest).div_ceil(2);
+        if half > 2 {
+            self.remove_chunks(part, half)?;
+        }
+        self.remove_chunks(part, 1)
+    }
+
+    /// Tries to remove each chunk of `size` elements, in one pass.
+    fn remove_chunks(&mut self, part: &dyn Part, size: usize) -> Result<(), Stop> {
+        let mut from = 0;
+        loop {
+            let count = part.count(&self.smallest);
+            let chunks = count.saturating_sub(from).div_ceil(size);
+            let chunk = |place: usize| {
+                let begin = from + place * size;
+                begin..(begin + size).min(count)
+            };
+            match self.take(chunks, |from, place| part.without(from, chunk(place)))? {
+                // The following elements have moved into the removed chunk's position.
+                Some(place) => from += place * size,
+                None => return Ok(()),
+            }
+        }
+    }
+
     /// Removes chunks whose sizes are in `sizes`, largest first.
     fn thin_by(&mut self, part: &dyn Part, sizes: RangeInclusive<usize>) -> Result<(), Stop> {
         let mut size = part.count(&self.smallest).min(*sizes.end());
         while size >= *sizes.start() {
             let before = self.smallest.plan.clone();
-            let mut from = 0;
-            loop {
-                let count = part.count(&self.smallest);
-                let chunks = count.saturating_sub(from).div_ceil(size);
-                let chunk = |place: usize| {
-                    let begin = from + place * size;
-                    begin..(begin + size).min(count)
-                };
-                match self.take(chunks, |from, place| part.without(from, chunk(place)))? {
-                    // The following elements have moved into the removed chunk's position.
-                    Some(place) => from += place * size,
-                    None => break,
-                }
-            }
+            self.remove_chunks(part, size)?;
             let again = size == 1 && self.smallest.plan != before;
             size = if size == 1 { usize::from(again) } else { size.div_ceil(2) };
         }

@@ -1,7 +1,7 @@
 //! The shrinking strategy: which reductions are tried, and in which order.
 //!
-//! Reductions that make later runs cheaper come first: bulk removal of operations, and a shorter duration. Individual
-//! faults and operations follow, then settings. Rounds repeat until one changes nothing, so the result is 1-minimal:
+//! Reductions that make later runs cheaper come first: the time after the failure, whole groups of faults, bulk removal
+//! of operations, and a shorter duration. Individual faults and operations follow, then settings. Rounds repeat until one changes nothing, so the result is 1-minimal:
 //! removing any single fault or operation makes the run pass or fail differently.
 //!
 //! Early rounds cut each run short soon after the failure is expected; the last rounds use full runs. While the plan is
@@ -15,9 +15,10 @@ use mettle_scenarios::tape::Step;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 
 use super::part::{
-    BackgroundTraffic, Clients, FaultTimes, Faults, Gaps, LateSteps, RequestOptions, Settings,
-    Skipped, Steps, TransactionSteps, UnfiredFaults, UnpinnedFaults, Watches, defaults, fault_ids,
-    history_end_ns, idle, is_late, recent, shown_by, sparse, until, without,
+    BackgroundTraffic, Clients, FaultKinds, FaultTimes, Faults, Gaps, LateSteps, RequestOptions,
+    Settings, Skipped, Steps, TransactionSteps, UnfiredFaults, UnpinnedFaults, Watches, defaults,
+    fault_ids, history_end_ns, idle, is_late, latest_faults, recent, shown_by, sparse, until,
+    without,
 };
 use super::search::{Number, Part, Search, Smallest, Stop};
 
@@ -40,6 +41,12 @@ const MANY_FAULTS: usize = 8;
 
 /// Number of seeds with which each reduction is tried while the plan is still large.
 const SEEDS: usize = 8;
+
+/// The same for the first removals of whole groups of faults.
+const GROUP_SEEDS: usize = 3;
+
+/// The numbers of faults before the failure that are tried alone, in that order.
+const LATEST_FAULTS: [usize; 3] = [2, 5, 12];
 
 /// Time that a truncated run continues after the failure is expected (ns).
 const GRACE_NS: u64 = SECOND;
@@ -140,6 +147,7 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
         search.make_runs_whole()?;
         return settle(search, bucket);
     }
+    remove_fault_groups(search)?;
     settle(search, bucket)?;
     let left = search.smallest.plan.clone();
     search.make_runs_whole()?;
@@ -181,6 +189,32 @@ fn simplify(search: &mut Search<'_>) -> Result<(), Stop> {
         search.thin(&BackgroundTraffic, 1)?;
     }
     Ok(())
+}
+
+/// Removes most faults with few runs: the early ones, whole kinds, and then large groups. A removal that fails is tried
+/// with another seed, because it may only have shifted the timing.
+fn remove_fault_groups(search: &mut Search<'_>) -> Result<(), Stop> {
+    let has_many = |search: &Search<'_>| Faults.count(&search.smallest) > READABLE_FAULTS;
+    if !has_many(search) {
+        return Ok(());
+    }
+    search.clear(&UnfiredFaults)?;
+    let latest = |from: &Smallest, place: usize| {
+        let kept = LATEST_FAULTS[place];
+        (2 * kept <= Faults.count(from)).then(|| latest_faults(from, kept))
+    };
+    search.take(LATEST_FAULTS.len(), latest)?;
+    for seeds in [1, GROUP_SEEDS] {
+        if has_many(search) {
+            search.with_seeds(seeds, |search| search.thin_once(&FaultKinds))?;
+        }
+        if has_many(search) {
+            search.with_seeds(seeds, |search| search.thin_roughly(&Faults))?;
+        }
+    }
+    // The time before the first remaining fault makes every later run slow.
+    search.take(1, |from, _| recent(from, u64::MAX))?;
+    search.clear(&Gaps)
 }
 
 /// Runs rounds of reductions. While the plan is still large, tries other seeds and repeats.

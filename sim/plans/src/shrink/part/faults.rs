@@ -1,5 +1,7 @@
 //! Fault reductions: remove faults, and replace triggers and symbolic targets with fixed times and members.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use mettle_kinds::released::shapes_the_end;
@@ -30,6 +32,43 @@ impl Part for Faults {
     fn without(&self, from: &Smallest, places: Range<usize>) -> Option<Plan> {
         Some(without(&from.plan, &fault_ids(&from.plan)[places]))
     }
+}
+
+/// The kinds of fault in a plan, the most frequent first. Removing one removes all its faults.
+pub(in super::super) struct FaultKinds;
+
+impl FaultKinds {
+    fn groups(plan: &Plan) -> Vec<Vec<u32>> {
+        let mut by_kind = BTreeMap::<&str, Vec<u32>>::new();
+        for planned in plan.faults.iter().filter(|planned| !shapes_the_end(planned.fault.word())) {
+            by_kind.entry(planned.fault.word()).or_default().push(planned.id);
+        }
+        let mut groups: Vec<_> = by_kind.into_values().collect();
+        groups.sort_by_key(|ids| Reverse(ids.len()));
+        groups
+    }
+}
+
+impl Part for FaultKinds {
+    fn count(&self, from: &Smallest) -> usize {
+        FaultKinds::groups(&from.plan).len()
+    }
+
+    fn without(&self, from: &Smallest, places: Range<usize>) -> Option<Plan> {
+        Some(without(&from.plan, &FaultKinds::groups(&from.plan)[places].concat()))
+    }
+}
+
+/// Returns the plan with only the last `kept` of the faults that fired before the failure.
+pub(in super::super) fn latest_faults(from: &Smallest, kept: usize) -> Plan {
+    let found_ns = from.found.at_ns.unwrap_or(u64::MAX);
+    let mut strikes: Vec<_> =
+        from.found.strikes.iter().filter(|strike| strike.start_ns <= found_ns).collect();
+    strikes.sort_by_key(|strike| Reverse(strike.start_ns));
+    let mut ids = fault_ids(&from.plan);
+    strikes.retain(|strike| ids.contains(&strike.id));
+    ids.retain(|id| strikes.iter().take(kept).all(|strike| strike.id != *id));
+    without(&from.plan, &ids)
 }
 
 /// Faults that did not fire in the last run.

@@ -8,7 +8,7 @@ mod time;
 mod transactions;
 mod workload;
 
-pub(super) use faults::{Faults, UnfiredFaults, UnpinnedFaults};
+pub(super) use faults::{FaultKinds, Faults, UnfiredFaults, UnpinnedFaults, latest_faults};
 pub use faults::{fault_ids, without};
 pub(super) use late_steps::{LateSteps, history_end_ns, idle, is_late};
 pub(super) use options::RequestOptions;
