@@ -15,7 +15,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install # reads rust-toolchain.toml
-      - run: sudo apt-get update && sudo apt-get install -y etcd-server etcd-client redis-server
+      - run: sudo apt-get update && sudo apt-get install -y etcd-server etcd-client gdb redis-server
       - run: .ci/run
       - uses: actions/upload-artifact@v4
         if: failure()

@@ -22,7 +22,7 @@ jobs:
         with:
           fetch-depth: 0 # the upgrade test builds an earlier commit
       - run: rustup toolchain install # reads rust-toolchain.toml
-      - run: sudo apt-get update && sudo apt-get install -y etcd-server etcd-client redis-server
+      - run: sudo apt-get update && sudo apt-get install -y etcd-server etcd-client gdb redis-server
       # The run id is the same for all shards and for a rerun, even across midnight.
       - run: cargo ci nightly --hours 2 --seed-base ${{ github.run_id }} --shard ${{ matrix.shard }}/${{ strategy.job-total }}
       - uses: actions/upload-artifact@v4

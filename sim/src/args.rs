@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use clap::Args;
 use mettle_cluster::target::executable::Programs;
 use mettle_scenarios::planted::{Bug, Plant};
+use mettle_scenarios::time::parse_moment_ns as moment;
 use mettle_sweep::Seeds;
 pub(crate) use real::RealArgs;
 pub(crate) use sweep::SweepArgs;
@@ -198,6 +199,8 @@ pub(crate) struct ReplayArgs {
     #[command(flatten)]
     pub(crate) stop: StopArgs,
     #[command(flatten)]
+    pub(crate) debug: DebugArgs,
+    #[command(flatten)]
     pub(crate) log: LogArgs,
     #[command(flatten)]
     pub(crate) executables: Programs,
@@ -321,6 +324,21 @@ pub(crate) struct StopArgs {
     pub(crate) before_violation: bool,
 }
 
+/// The process of an executable to look inside, at the point at which the replay stops
+#[derive(Args, Debug)]
+#[command(next_help_heading = "Look inside an executable, with --at or --before-violation")]
+pub(crate) struct DebugArgs {
+    /// Instead of stopping, let gdb attach to this member, such as m2
+    #[arg(long, value_name = "MEMBER", requires = "StopArgs", conflicts_with_all = ["event", "json"])]
+    pub(crate) gdb: Option<mettle_debugger::Target>,
+    /// Serve gdb on the standard streams, for `target remote | COMMAND`
+    #[arg(long, requires = "gdb", conflicts_with = "LookArgs")]
+    pub(crate) stdio: bool,
+    /// Also write a core file of this member into the report
+    #[arg(long, value_name = "MEMBER", requires = "StopArgs", conflicts_with = "gdb")]
+    pub(crate) core: Option<mettle_debugger::Target>,
+}
+
 /// Arguments of `planted`
 #[derive(Args, Debug)]
 pub(crate) struct PlantedArgs {
@@ -369,13 +387,6 @@ pub(crate) struct SearchArgs {
 
 fn seed(text: &str) -> Result<u64, String> {
     text.parse().map_err(|_| format!("expected an integer from 0 to {}", u64::MAX))
-}
-
-/// Parses a simulated time into nanoseconds. The default unit is seconds.
-fn moment(text: &str) -> Result<u64, String> {
-    let unit = if text.trim_end().ends_with(|c: char| c.is_ascii_digit()) { "s" } else { "" };
-    let ns = mettle_scenarios::time::parse_ns(&format!("{}{unit}", text.trim()));
-    ns.map_err(|_| "expected a simulated time, such as 5.4s or 870ms".to_owned())
 }
 
 /// Parses a member name such as `m2` into its number.

@@ -35,6 +35,10 @@ pub const REDIS: Need = Need {
     is_installed_by_ci: true,
 };
 
+/// The GNU debugger.
+pub const GDB: Need =
+    Need { what: "gdb on PATH", is_met: || on_path("gdb").is_some(), is_installed_by_ci: true };
+
 /// Returns the path of the binary `name`, if it is on `PATH`.
 pub fn on_path(name: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH")?;

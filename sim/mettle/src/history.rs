@@ -76,6 +76,8 @@ pub(crate) struct Record {
     pub(crate) abandoned: Option<Moment>,
     /// The first node in the list of its client's connection.
     pub(crate) node: Option<Member>,
+    /// The node that served it, if the traffic of its client shows that.
+    pub(crate) server: Option<Member>,
     /// Why it did not happen, if the client has given a reason.
     pub(crate) refusal: Option<String>,
     /// Its client in the plan, if it is a planned operation.
@@ -94,6 +96,7 @@ impl Record {
             answer: Answer::unknown("no reply"),
             abandoned: None,
             node: None,
+            server: None,
             refusal: None,
             client: None,
             is_final: false,
@@ -126,7 +129,7 @@ impl Record {
         Row {
             id: id as u64,
             process: self.process,
-            member: 0,
+            member: self.server.map_or(0, |member| u32::from(member).into()),
             op: if is_write { Op::Put } else { Op::Range },
             call: self.call.at_ns,
             returned: self.returned.map(|moment| moment.at_ns),
@@ -141,8 +144,9 @@ impl Record {
     }
 }
 
-/// Formats a row as one line, such as `#31 c3: Get(2) → Value(None)`.
+/// Formats a row as one line, such as `#31 c3 at m2: Get(2) → Value(None)`.
 pub(crate) fn line(row: &Row) -> String {
     let unknown = if row.outcome == Outcome::Unknown { "unknown: " } else { "" };
-    format!("#{} {}: {} → {unknown}{}", row.id, who(row.process), row.ask, row.say)
+    let place = if row.member == 0 { String::new() } else { format!(" at m{}", row.member) };
+    format!("#{} {}{place}: {} → {unknown}{}", row.id, who(row.process), row.ask, row.say)
 }

@@ -3,10 +3,13 @@
 use std::io::{self, Read};
 use std::ops::Range;
 use std::path::PathBuf;
+use std::time::Duration;
 
+use mettle_debugger::Request;
 use mettle_plans::shrink::FaultActivation;
+use mettle_reports::excerpt::Shapes;
 use mettle_reports::program::Program;
-use mettle_reports::verdict::{Finding, Verdict};
+use mettle_reports::verdict::{Finding, TimelineEvent, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::stream::Fork;
@@ -22,6 +25,9 @@ pub(crate) const CHILD: &str = "child";
 
 /// Precedes the result on the child's standard output, which libtest writes to as well.
 pub(crate) const MARKER: &str = "\nmettle-result ";
+
+/// The width of an [`Observation`], which has room for the longest path.
+const OBSERVATION_BYTES: usize = 8192;
 
 /// What the child reads from its standard input: first the run, and the [`Output`] only once that has ended. So the
 /// heap is the same during the run, whatever is wanted of it.
@@ -39,11 +45,30 @@ pub(crate) struct Job {
     pub(crate) delays: Vec<[u64; 2]>,
     /// The counting loops that they have met.
     pub(crate) loops: Vec<[u64; 2]>,
-    /// The index of the crash whose disk is wanted. It is sent with a fixed width, so that it moves no allocation.
     #[serde(skip)]
-    pub(crate) exported_crash: Option<usize>,
+    pub(crate) observation: Observation,
     #[serde(skip)]
     pub(crate) output: Output,
+}
+
+/// What must be known before the run, in order to look at it. It is sent with a fixed width, so that it moves no
+/// allocation.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Observation {
+    /// The index of the crash whose disk is wanted.
+    pub(crate) exported_crash: Option<usize>,
+    /// Whether each node's latest crash is kept, for a core file.
+    pub(crate) keeps_crashes: bool,
+    /// When the run stops, or waits for gdb (ns).
+    pub(crate) stop_ns: Option<u64>,
+    /// The process that is wanted at that time.
+    pub(crate) request: Option<Request>,
+}
+
+impl Observation {
+    pub(crate) fn is_for_gdb(&self) -> bool {
+        self.request.as_ref().is_some_and(Request::is_for_gdb)
+    }
 }
 
 /// What is wanted of a run, besides its verdict.
@@ -59,6 +84,12 @@ pub(crate) struct Output {
     pub(crate) has_stacks: bool,
     /// The directory to write the disk to, and the crash that the run must have repeated for that.
     pub(crate) export: Option<(PathBuf, Crash)>,
+    /// The directory that gets each node's disk, when the run stops.
+    pub(crate) export_all: Option<PathBuf>,
+    /// The kinds of line that a passing run has printed.
+    pub(crate) usual_lines: Shapes,
+    /// Whether [`Judged::shapes`] is wanted.
+    pub(crate) has_shapes: bool,
     /// A note for the verdict, from other runs.
     pub(crate) note: Option<Finding>,
 }
@@ -67,16 +98,23 @@ impl Job {
     /// Returns the child's input. Each part has its length in front.
     pub(crate) fn encode(&self) -> io::Result<Vec<u8>> {
         let (run, output) = (serde_json::to_vec(self)?, serde_json::to_vec(&self.output)?);
-        let crash = self.exported_crash.map_or(0, |index| index + 1).to_le_bytes();
-        Ok([&run.len().to_le_bytes()[..], &run, &crash, &output.len().to_le_bytes(), &output]
+        let mut observation = serde_json::to_vec(&self.observation)?;
+        if observation.len() > OBSERVATION_BYTES {
+            return Err(io::Error::other("a path is too long"));
+        }
+        observation.resize(OBSERVATION_BYTES, b' ');
+        Ok([&run.len().to_le_bytes()[..], &run, &observation, &output.len().to_le_bytes(), &output]
             .concat())
     }
 
     /// Reads all but the [`Output`].
     pub(crate) fn read(input: &mut impl Read) -> Result<Job, String> {
         let job = read_part(input)?;
-        let crash = read_number(input).map_err(|error| format!("cannot read the job: {error}"))?;
-        Ok(Job { exported_crash: crash.checked_sub(1), ..job })
+        let mut bytes = [0; OBSERVATION_BYTES];
+        let observation =
+            input.read_exact(&mut bytes).and_then(|()| Ok(serde_json::from_slice(&bytes)?));
+        let observation = observation.map_err(|error| format!("cannot read the job: {error}"))?;
+        Ok(Job { observation, ..job })
     }
 }
 
@@ -137,6 +175,15 @@ pub(crate) struct Judged {
     pub(crate) stacks: Vec<String>,
     /// Is present only if the stacks were wanted, because hashing takes time.
     pub(crate) executables: Option<Executables>,
+    /// The lines of the nodes' output that may explain the first finding.
+    pub(crate) excerpt: Vec<TimelineEvent>,
+    /// The kinds of line that the nodes have printed, if those were wanted.
+    pub(crate) shapes: Shapes,
+    /// The description of a run that has stopped at [`Observation::stop_ns`].
+    pub(crate) still: Option<String>,
+    /// The real time that the run has taken. The parent sets it.
+    #[serde(skip)]
+    pub(crate) real_time: Duration,
     /// The end of the setup, from which the plan's times count (ns).
     pub(crate) origin_ns: u64,
 }

@@ -72,6 +72,7 @@ mod known;
 mod lead_up;
 pub mod models;
 mod node;
+mod origin;
 mod planned_actions;
 mod planner;
 mod process;

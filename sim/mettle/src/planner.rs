@@ -24,13 +24,19 @@ const QUIET_STEPS: u64 = 1000;
 /// They are this many times slower until the cluster must be steady, because errors are still explained then.
 const RECOVERY_SLOWDOWN: u64 = 8;
 
+/// The name under which every swarm is drawn.
+const SWARM_NAME: &str = "The default faults";
+
 /// The least time over which a seed spreads the clients of a burst (ns).
 const BURST_SPREAD_NS: u64 = 100_000;
 
 /// Draws the plan of one seed, with all its operations.
 pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
+    // The name of a swarm shifts its seeds. A test has only one, and should keep its seeds when it is renamed.
+    let unnamed = Scenario { name: SWARM_NAME.to_owned(), ..scenario.clone() };
     let mut plan =
-        mettle_plans::planner::without_quiet_period(scenario, seed, &[], &probes(system));
+        mettle_plans::planner::without_quiet_period(&unnamed, seed, &[], &probes(system));
+    plan.scenario.clone_from(&scenario.name);
     // The planner thins out a swarm's traffic to suit Mettle's own server.
     let mut stream = Streams::new(seed).open("plan pace", 0, 0);
     plan.traffic.pace_ns = scenario.traffic.pace_ns.draw(&mut stream);

@@ -4,15 +4,19 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
 use std::sync::OnceLock;
+use std::time::Duration;
 
 use mettle_checker::display::row::Row;
 use mettle_checker::display::{cut, printable};
+use mettle_debugger::Target;
 use mettle_libc::{Escape, LogLine};
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::commands::Commands;
+use mettle_reports::excerpt::{self, Shapes};
 use mettle_reports::html::{Details, detailed_page_of_rows};
 use mettle_reports::program::{self, Program};
 use mettle_reports::timeline::{self, Annotation};
+use mettle_reports::verdict::Verdict;
 use mettle_world::host::Host;
 use mettle_world::trace::{Columns, Keep, Kind, Line, Topic, Trace};
 
@@ -21,7 +25,8 @@ use crate::history::line;
 use crate::jepsen::Entries;
 use crate::job::{Job, Judged, Output, read_part};
 use crate::known;
-use crate::rules::NO_ESCAPE;
+use crate::origin::{self, Origin};
+use crate::rules::{NO_ESCAPE, NO_EXIT, NO_PANIC};
 use crate::run::{self, Ended, State};
 use crate::system::System;
 use crate::system_file::with_keys;
@@ -49,28 +54,10 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     let ended = run::simulate(job, system, trace.clone());
     let output: Output = read_part(input)?;
     let mut ended = require_verdict(ended, job, &output)?;
-    if let Some((directory, crash)) = &output.export {
-        let log = &ended.state.crashes;
-        let disk = log.disk.as_ref().filter(|_| log.all.contains(crash));
-        let disk = disk.ok_or("the run did not repeat itself up to the crash")?;
-        disk.export(directory).map_err(|error| error.to_string())?;
-    }
-    let history = &ended.state.traffic.history;
-    let rows = history.iter().enumerate().map(|(id, record)| {
-        let (ask, is_write) = system.workload.describe(&record.op).unwrap_or_default();
-        record.row(id, ask, is_write)
-    });
-    let rows: Vec<Row> = rows.collect();
-    let (of_history, checked) = history_check::check(system, &ended.state.traffic);
-    ended.state.counters.extend(promises::counters(checked.tolerated));
-    ended.state.not_checked.extend(checked.not_checked.iter().map(|(what, _)| *what));
-    let first = of_history.into_iter().find(|finding| {
-        let listed = known::find(&system.rules, &job.plan, ended.state.events(), finding);
-        listed.map(|found| ended.state.known.push(found)).is_none()
-    });
-    ended.state.findings.extend(first);
-    let mut verdict = verdict(&job.plan, system, &ended, &rows, &trace);
-    known::settle(&system.rules, &job.plan, ended.state.events(), &mut verdict);
+    mettle_debugger::gdb_result()?;
+    export(&ended.state, &output)?;
+    let still = ended.state.still.take().map(|still| still.describe(&ended.log)).transpose()?;
+    let (mut verdict, rows, checked) = judge(job, system, &mut ended, &trace);
     verdict.notes.extend(output.note);
     let lines = trace.take_lines();
     let events = output.around_ns.map(|at_ns| around(&lines, at_ns)).unwrap_or_default();
@@ -84,6 +71,16 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     let groups = if wants_stacks { ended.state.stacks.groups() } else { Vec::new() };
     let (mut stacks, origin_ns) = (stacks::abridged(&groups), ended.state.origin_ns.unwrap_or(0));
     stacks.extend(ended.state.quoted.map(|host| last_output(&ended.log, host)).unwrap_or_default());
+    if let Some((directory, _)) = &output.report {
+        stacks.extend(report_crash(&verdict, &ended.state, directory));
+    }
+    if wants_stacks || output.has_shapes {
+        ended.state.timeline.log = log_text(&ended.log);
+    }
+    let log = &ended.state.timeline.log;
+    let excerpt =
+        excerpt::select(log, &verdict, ended.state.timeline.first_fault_ns(), &output.usual_lines);
+    let shapes = if output.has_shapes { Shapes::of(log) } else { Shapes::default() };
     let executables = if wants_stacks { Executables::of_run()? } else { None };
     verdict.notes.extend(executables.as_ref().and_then(Executables::note));
     let mut holds = Vec::new();
@@ -101,6 +98,10 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         crashes: ended.state.crashes.all.clone(),
         events,
         stacks,
+        excerpt,
+        shapes,
+        still,
+        real_time: Duration::ZERO,
         origin_ns,
     };
     if let Some((directory, program)) = &output.report {
@@ -110,6 +111,58 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
             .map_err(|error| format!("cannot write {}: {error}", directory.display()))?;
     }
     Ok(judged)
+}
+
+/// Checks the history, and returns the verdict with the rows of the operations.
+fn judge(
+    job: &Job,
+    system: &System,
+    ended: &mut Ended,
+    trace: &Trace,
+) -> (Verdict, Vec<Row>, mettle_workloads::Verdict) {
+    let history = &ended.state.traffic.history;
+    let rows = history.iter().enumerate().map(|(id, record)| {
+        let (ask, is_write) = system.workload.describe(&record.op).unwrap_or_default();
+        record.row(id, ask, is_write)
+    });
+    let rows: Vec<Row> = rows.collect();
+    let (of_history, checked) = history_check::check(system, &ended.state.traffic);
+    ended.state.counters.extend(promises::counters(checked.tolerated));
+    ended.state.not_checked.extend(checked.not_checked.iter().map(|(what, _)| *what));
+    let first = of_history.into_iter().find(|finding| {
+        let listed = known::find(&system.rules, &job.plan, ended.state.events(), finding);
+        listed.map(|found| ended.state.known.push(found)).is_none()
+    });
+    ended.state.findings.extend(first);
+    let mut verdict = verdict(&job.plan, system, ended, &rows, trace);
+    known::settle(&system.rules, &job.plan, ended.state.events(), &mut verdict);
+    (verdict, rows, checked)
+}
+
+/// Writes the disks that are wanted.
+fn export(state: &State, output: &Output) -> Result<(), String> {
+    if let Some((directory, crash)) = &output.export {
+        let disk = state.crashes.disk.as_ref().filter(|_| state.crashes.all.contains(crash));
+        let disk = disk.ok_or("the run did not repeat itself up to the crash")?;
+        disk.export(directory).map_err(|error| error.to_string())?;
+    }
+    if let Some((directory, still)) = output.export_all.as_ref().zip(state.still.as_ref()) {
+        still.export(directory).map_err(|error| error.to_string())?;
+    }
+    Ok(())
+}
+
+/// Writes the core file of the crash that is the first finding, and returns the lines that describe it.
+fn report_crash(verdict: &Verdict, state: &State, directory: &Path) -> Vec<String> {
+    let first =
+        verdict.findings.first().filter(|finding| [NO_PANIC, NO_EXIT].contains(&&*finding.checker));
+    // Such a finding begins with its node.
+    let node =
+        first.and_then(|finding| finding.reason.split([' ', ':']).next()?.parse::<Target>().ok());
+    mettle_debugger::report_crash(
+        node.map(|node| node.host()).or(first.and(state.quoted)),
+        directory,
+    )
 }
 
 /// Fails if a run has left the simulation or has used it wrongly, and then writes its log.
@@ -228,6 +281,7 @@ impl Report<'_> {
     fn details(&self, state: &State, rows: &[Row]) -> Details {
         let mut details = Details::default();
         details.annotations = holds::annotations(&state.holds);
+        details.excerpt.clone_from(&self.judged.excerpt);
         details.cycle = self.checked.cycle();
         details.allowed = self.checked.tolerated.to_string();
         for crash in &state.crashes.all {
@@ -250,7 +304,7 @@ impl Report<'_> {
 
     fn write(
         &self,
-        Ended { mut state, log, .. }: Ended,
+        Ended { mut state, .. }: Ended,
         rows: Vec<Row>,
         lines: &[Line],
         stacks: Vec<String>,
@@ -265,7 +319,6 @@ impl Report<'_> {
         let listing = |lines: &mut dyn Iterator<Item = String>| {
             lines.map(|it| printable(&it).into_owned() + "\n").collect::<String>()
         };
-        state.timeline.log = log_text(&log);
         for line in &stacks {
             state.timeline.log += &log_line(state.timeline.end_ns, "-", "ERROR", line);
         }
@@ -280,6 +333,8 @@ impl Report<'_> {
             // The directory may have the report of an earlier form of the test.
             None => drop(std::fs::remove_file(directory.join(executables::FILE))),
         }
+        let origin = Origin::of(program, rules.settings.is_some())?;
+        write(origin::FILE, &(serde_json::to_string_pretty(&origin)? + "\n"))?;
         write("verdict.json", &verdict.print())?;
         write("log.txt", &state.timeline.log)?;
         write("trace.txt", &listing(&mut lines.iter().map(Line::to_string)))?;

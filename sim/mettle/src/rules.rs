@@ -77,6 +77,11 @@ pub(crate) struct Rules {
 }
 
 impl Rules {
+    /// Returns the real time that a run may take (ns).
+    pub(crate) fn real_time_limit_ns(&self) -> u64 {
+        self.real_time_ns.unwrap_or(600 * SECOND)
+    }
+
     /// Reads the rules of a report. An older report has none.
     pub(crate) fn of_report(report: &Path) -> Result<Option<Rules>, String> {
         let path = report.join(FILE);

@@ -27,6 +27,7 @@
 mod ablate;
 mod bug_search;
 mod crashes;
+mod debug;
 mod determinism;
 mod export;
 mod faults;

@@ -45,6 +45,8 @@ pub(super) fn show(
         .map(|(executables, system)| format!("{system} ({})", repro::flags(executables)));
     let mut options = text::Options::default();
     (options.server, options.history) = (server.as_deref(), history.as_ref());
+    let excerpt = mettle_reports::excerpt::read(report);
+    options.excerpt = &excerpt;
     options.verbose = console.is_verbose();
     let page = text::render(&summary, &options, &screen);
     let page = match std::path::absolute(report) {

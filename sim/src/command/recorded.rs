@@ -13,6 +13,8 @@ use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
 
+pub(super) const SAME: &str = "same hash and same verdict as recorded";
+
 /// Reads a report's verdict. Fails unless the report comes from a simulation that this command can repeat.
 pub(super) fn verdict(report: &Path) -> Result<Verdict, HarnessError> {
     let path = report.join("verdict.json");

@@ -9,8 +9,9 @@ use mettle_reports::verdict::Verdict;
 use mettle_server::probe::NAMES;
 
 use super::output::show;
+use super::recorded::SAME;
 use super::shrink::{asked, read};
-use super::{recorded, repro, stop_point};
+use super::{debug, recorded, repro, stop_point};
 use crate::args::{LookArgs, ReplayArgs, StopArgs};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
@@ -20,8 +21,6 @@ use crate::trace::{InspectOptions, Stop, Topic, Window};
 
 /// Default log filter for event listings.
 const LOG: &str = "mettle_server=info";
-
-const SAME: &str = "same hash and same verdict as recorded";
 
 /// The name of the proxy or cache that `--member` selects. The child can filter only by member.
 static CLIENT: OnceLock<String> = OnceLock::new();
@@ -34,10 +33,15 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
     let plan = read(&folder.join("plan.json"), NAMES)?;
     let recorded = recorded::verdict(folder)?;
     let repro = repro::replay(folder);
+    debug::require_executable(&args.debug, program, plan.members)?;
+    if let Some(target) = &args.debug.gdb {
+        return debug::serve_gdb(args, target, RunJob::by(program, plan), &recorded);
+    }
     let stop = stop(&args.stop, args.checker.as_deref(), folder, &recorded)?;
     let of = args.look.member.filter(|_| stop.is_some()).and_then(Host::member);
     let look = InspectOptions { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
     let mut job = RunJob::by(program, plan);
+    debug::ask_for_core(args, &mut job)?;
     job.log = args.log.filter();
     job.forward.stderr = job.log.is_some().then_some(warn);
     let is_looked_at = look != InspectOptions::default();

@@ -74,11 +74,21 @@ pub struct Options {
     pub fork: Option<Fork>,
     /// The directory that gets the members' files when a simulated run ends or stops.
     pub export: Option<std::path::PathBuf>,
+    /// The core file that is wanted when the run stops.
+    pub core: Option<mettle_debugger::Request>,
 }
 
 impl Options {
     /// Returns the options of a run without a log or a report.
     pub fn new(subject: Subject, trace: Trace) -> Options {
-        Options { subject, trace, log: None, is_reported: false, fork: None, export: None }
+        Options {
+            subject,
+            trace,
+            log: None,
+            is_reported: false,
+            fork: None,
+            export: None,
+            core: None,
+        }
     }
 }

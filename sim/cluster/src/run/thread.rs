@@ -45,6 +45,8 @@ struct Collected {
     panic: OnceLock<Panic>,
     /// Why an executable could not be simulated.
     failure: OnceLock<String>,
+    /// The description of the executables, if the run has stopped.
+    programs: OnceLock<String>,
     /// The result of the converge phase, and when it ended (ns).
     end: OnceLock<(Convergence, u64)>,
 }
@@ -76,7 +78,8 @@ pub fn simulate(spec: &RunSpec, options: Options) -> (Outcome, FaultLedger) {
     }
     let exported = collected.run.get().zip(export).map(|(run, to)| export_disks(run, &to));
     let mut outcome = if let (Some(run), true) = (collected.run.get(), trace.has_stopped()) {
-        Outcome { still: Some(inspect::look_around(run)), ..Outcome::default() }
+        let programs = collected.programs.get().cloned().unwrap_or_default();
+        Outcome { still: Some(inspect::look_around(run)), programs, ..Outcome::default() }
     } else {
         Outcome { tape: workload_recorder.take(), ..outcome(spec, &collected, &trace) }
     };
@@ -111,6 +114,8 @@ fn run_thread(
     // Leak the runtime: after a panic, its remaining tasks would be dropped outside their member's context.
     let runtime = std::mem::ManuallyDrop::new(runtime);
     let target = options.subject.target.clone();
+    let core = options.core.clone();
+    let members: Vec<Member> = Member::all(spec.members).collect();
     let run = async {
         let run = start(spec, options, workload_recorder);
         tokio::select! {
@@ -120,6 +125,12 @@ fn run_thread(
         }
     };
     runtime.block_on(inspect::until_stop(&trace, run));
+    if trace.has_stopped() {
+        match target.describe_programs(&members, core.as_ref()) {
+            Ok(text) => drop(collected.programs.set(text)),
+            Err(reason) => drop(collected.failure.set(reason)),
+        }
+    }
     target.end();
 }
 

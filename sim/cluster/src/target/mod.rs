@@ -184,6 +184,15 @@ pub trait Target: Send + Sync + 'static {
         Box::pin(std::future::pending())
     }
 
+    /// Describes the programs of a run that has stopped, and writes the core file that is wanted.
+    fn describe_programs(
+        &self,
+        _: &[mettle_world::member::Member],
+        _core: Option<&mettle_debugger::Request>,
+    ) -> Result<String, String> {
+        Ok(String::new())
+    }
+
     /// Called once the simulation has ended.
     fn end(&self) {}
 

@@ -5,6 +5,7 @@ use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
 use mettle_reports::commands::Commands;
+use mettle_reports::excerpt::{self, Shapes};
 use mettle_reports::html;
 use mettle_reports::timeline::{Stop, Timeline};
 use mettle_reports::verdict::Verdict;
@@ -54,6 +55,9 @@ pub(crate) fn write(
         None => drop(std::fs::remove_file(folder.join(known::FILE))),
     }
     file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
+    let first_fault_ns = outcome.timeline.first_fault_ns();
+    let lines = excerpt::select(&outcome.timeline.log, verdict, first_fault_ns, &Shapes::default());
+    file(excerpt::FILE, &|out| Ok(serde_json::to_writer_pretty(out, &lines)?))?;
     let transcript = Transcript::of(ledger.model());
     let mut timeline = Timeline { placed, end_ns: super::end_ns(run), ..timeline(outcome) };
     timeline.faults.extend(transcript.parts());

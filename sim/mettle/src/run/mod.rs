@@ -12,6 +12,7 @@
 //! | `triggers`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
 //! | `leaders`, `actions` | follow which node leads, and take an operator's steps |
 //! | `crash_log` | records the crashes, for the report and for `export` |
+//! | `still` | stops a run at a chosen time, and describes its nodes |
 //! | `impairments` | records what the faults have done to each node |
 //! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
 //! | `held_time` | deducts the holds of threads from time limits |
@@ -45,6 +46,7 @@ mod serving;
 mod setup;
 mod sites;
 mod state;
+mod still;
 mod stops;
 mod traffic;
 mod triggers;
@@ -56,13 +58,13 @@ use mettle_libc::{Config, Escape, LogLine, RealTimeLimit, Totals, World};
 use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
 use mettle_scenarios::Plan;
-use mettle_sweep::child::NOTICE;
+use mettle_sweep::child::{NOTICE, announce};
 use mettle_world::member::Member;
 use mettle_world::stream::Streams;
 use mettle_world::trace::Trace;
 
 use crate::holds;
-use crate::job::Job;
+use crate::job::{Job, Observation};
 use crate::rules::NO_PANIC;
 use crate::script::Phase;
 use crate::system::System;
@@ -70,12 +72,10 @@ pub(crate) use lanes::Traffic;
 pub(crate) use programs::stuck;
 use setup::Timetable;
 pub(crate) use state::State;
+pub(crate) use still::Still;
 
 /// The real time for which simulated time may stand still.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// The real time that a run may take by default.
-const REAL_TIME_LIMIT: Duration = Duration::from_mins(10);
 
 /// A run in progress. Clones share the same state.
 #[derive(Clone)]
@@ -108,7 +108,7 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
         readable: system.rules.readable.clone(),
     };
     let mut state = State::new(plan, system);
-    state.crashes.wanted = job.exported_crash;
+    state.crashes.wanted = job.observation.exported_crash;
     if !job.delays.is_empty() {
         state.not_checked.insert(
             "what a thread does in a computation that would not end, because it had to sleep instead",
@@ -121,13 +121,29 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
     let delays = job.delays.clone();
     let loops = job.loops.clone();
     let with_holds = job.plan.clone();
+    let observation = job.observation.clone();
     let main = move |world: World| {
         world.delay(delays);
         world.watch_counting_loops(loops);
-        Run { world, plan, system, site, budget, state: shared }.main(with_holds)
+        Run { world, plan, system, site, budget, state: shared }.main(with_holds, observation)
     };
+    if job.observation.keeps_crashes {
+        mettle_debugger::keep_crashes();
+    }
+    match (&job.observation.request, job.observation.stop_ns) {
+        (Some(request), Some(at_ns)) if request.is_for_gdb() => {
+            mettle_debugger::serve_gdb(at_ns, request.clone(), announce);
+        }
+        _ => real_time_limit(job).set(),
+    }
+    let (totals, log) = World::run(config, STALL_TIMEOUT, main)?;
+    let state = std::mem::take(&mut *state.lock().unwrap_or_else(PoisonError::into_inner));
+    Ok(Ended { state, totals, log })
+}
+
+fn real_time_limit(job: &Job) -> RealTimeLimit {
     RealTimeLimit {
-        limit: job.rules.real_time_ns.map_or(REAL_TIME_LIMIT, Duration::from_nanos),
+        limit: Duration::from_nanos(job.rules.real_time_limit_ns()),
         prefix: format!("{NOTICE}seed {} is slow: ", job.plan.seed),
         remedy: if job.rules.settings.is_some() {
             "`--max-run-seconds` raises the limit"
@@ -135,19 +151,29 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
             "`.real_time_limit()` raises the limit"
         },
     }
-    .set();
-    let (totals, log) = World::run(config, STALL_TIMEOUT, main)?;
-    let state = std::mem::take(&mut *state.lock().unwrap_or_else(PoisonError::into_inner));
-    Ok(Ended { state, totals, log })
 }
 
 impl Run {
-    async fn main(self, with_holds: Plan) {
+    async fn main(self, with_holds: Plan, observation: Observation) {
+        self.prepare(&with_holds);
+        self.until_stop(&observation, self.stages(&with_holds)).await;
+        self.report_panics();
+        self.count_disk_effects();
+        self.collect_stacks();
+        Member::all(self.plan.members).for_each(|member| self.complete_crash(member));
+        let caught_panics = self.world.caught_panics();
+        let holds = self.world.holds(|holds| std::mem::take(&mut holds.begun));
+        let mut state = self.state();
+        state.holds = holds;
+        (state.caught_panics, state.timeline.end_ns) = (caught_panics, self.world.now_ns());
+    }
+
+    fn prepare(&self, with_holds: &Plan) {
         self.world.holds(|held| {
-            if holds::are_drawn(&with_holds) {
+            if holds::are_drawn(with_holds) {
                 held.draw(self.world.streams, &Member::all(self.plan.members).collect::<Vec<_>>());
             }
-            held.list(holds::of_phase(&with_holds, None));
+            held.list(holds::of_phase(with_holds, None));
         });
         place_in_regions(&self.plan, &self.world.net);
         self.world.disk.set_sector_bytes(self.plan.disk.unsynced.sector_bytes);
@@ -168,30 +194,24 @@ impl Run {
         if self.system.rules.allows_shared_wakeups {
             self.world.allow_shared_wakeups();
         }
+    }
+
+    async fn stages(&self, with_holds: &Plan) {
         let has_readiness = self.system.roles().iter().any(|role| role.ready.is_some());
         if self.system.scripts_of(Phase::Setup).next().is_none() && !has_readiness {
             // The faults come first, so that those that wait from time zero see the first start.
-            self.start_traffic(0, &with_holds);
+            self.start_traffic(0, with_holds);
             self.start_nodes();
         } else {
             self.start_nodes();
             if let Some(origin_ns) = self.set_up().await {
-                self.start_traffic(origin_ns, &with_holds);
+                self.start_traffic(origin_ns, with_holds);
             }
         }
         self.until(self.plan.duration_ns, |_| false).await;
         self.await_progress().await;
         self.check_flushed();
         self.run_checker().await;
-        self.report_panics();
-        self.count_disk_effects();
-        self.collect_stacks();
-        Member::all(self.plan.members).for_each(|member| self.complete_crash(member));
-        let caught_panics = self.world.caught_panics();
-        let holds = self.world.holds(|holds| std::mem::take(&mut holds.begun));
-        let mut state = self.state();
-        state.holds = holds;
-        (state.caught_panics, state.timeline.end_ns) = (caught_panics, self.world.now_ns());
     }
 
     fn start_nodes(&self) {

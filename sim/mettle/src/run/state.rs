@@ -37,6 +37,8 @@ pub(crate) struct State {
     pub(crate) traffic: Traffic,
     pub(crate) timeline: Timeline,
     pub(crate) crashes: CrashLog,
+    /// The nodes at the time at which the run was told to stop.
+    pub(crate) still: Option<super::Still>,
     /// The holds of threads, once the run has ended.
     pub(crate) holds: Vec<Held>,
     /// The first finding ends the run.

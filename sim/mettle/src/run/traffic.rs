@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use mettle_kernel::contacts;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
@@ -221,8 +222,25 @@ impl Run {
         let id = self.record_call(lane, step);
         self.state().traffic.history[id].node = Some(caller.first());
         let answer = caller.call(&step.op, &self.start_limit(step.deadline_ns));
-        self.state().traffic.history[id].refusal = caller.take_refusal();
+        let record = &mut self.state().traffic.history[id];
+        record.refusal = caller.take_refusal();
+        record.server = self.server_of(lane, record.call.at_ns, matches!(answer, Answer::Ok(_)));
         (id, answer)
+    }
+
+    /// Returns the node of a cluster that has answered a client last, or else the one that it has asked last.
+    fn server_of(&self, lane: u16, since_ns: u64, has_reply: bool) -> Option<Member> {
+        let contacts =
+            Member::all(self.plan.members).filter(|_| self.plan.members > 1).filter_map(|member| {
+                let (node, client) = (Host::Member(member), client_host(lane));
+                let sent_ns = if has_reply {
+                    contacts::sent_ns(node, client)
+                } else {
+                    contacts::sent_ns(client, node)
+                };
+                Some((sent_ns.filter(|sent_ns| since_ns <= *sent_ns)?, member))
+            });
+        contacts.max().map(|(_, member)| member)
     }
 
     /// Returns the id of the new record.

@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Arg, ArgAction, ArgMatches, Args as _, Command, value_parser};
+use clap::{Arg, ArgAction, ArgGroup, ArgMatches, Args as _, Command, value_parser};
 use mettle_sweep::flags::{MergeFlags, SweepFlags};
 
 use crate::FileSystem;
@@ -76,14 +76,7 @@ pub(super) fn grammar() -> Command {
     );
     let limited = [check.clone(), limit.value_parser(value_parser!(u64)).default_value("600")];
     let commands = [
-        command(
-            "replay",
-            "Run a report's plan again, and compare the result with the recorded one",
-        )
-        .args([
-            check.clone(),
-            flag("before-violation", "Print the last events before the violation"),
-        ]),
+        replay().arg(check.clone()),
         command("shrink", "Find the smallest run that fails in the same way").args(&limited),
         command("why", "Find when the failure became inevitable, and which faults caused it")
             .args(&limited),
@@ -188,8 +181,42 @@ fn setting(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
+/// Adds the options that name a time in a run, as the group `moment`.
+fn with_moment(command: Command, at: &'static str, before_violation: &'static str) -> Command {
+    let time = option("at", "TIME", at).value_parser(mettle_scenarios::time::parse_moment_ns);
+    command
+        .args([time, flag("before-violation", before_violation)])
+        .group(ArgGroup::new("moment").args(["at", "before-violation"]))
+}
+
+fn replay() -> Command {
+    let process = |name, help| option(name, "NODE", help).requires("moment");
+    let about =
+        "Run a report's plan again: to compare the result with the recorded one, or to look inside";
+    with_moment(
+        command("replay", about),
+        "Stop at this simulated time, such as 12.345s, and describe each node",
+        "Stop just before the violation, and print the last events and each node",
+    )
+    .args([
+        process(
+            "gdb",
+            "Instead of stopping, let gdb attach to this node, or to a process such as m2:postgres",
+        ),
+        flag("stdio", "Serve gdb on the standard streams, for `target remote | COMMAND`")
+            .requires("gdb"),
+        process("core", "Also write a core file of this node or process into the report")
+            .conflicts_with("gdb"),
+    ])
+}
+
 fn export() -> Command {
-    command("export", "Write a node's disk as it was after the last crash before the failure").args(
+    with_moment(
+        command("export", "Write a node's disk as it was after the last crash before the failure, or all disks at one time"),
+        "Write all disks as they are at this simulated time, such as 12.345s",
+        "Write all disks as they are just before the violation",
+    )
+    .args(
         [
             path(
                 "DIR",
@@ -198,10 +225,10 @@ fn export() -> Command {
             .required_unless_present("list"),
             option("node", "NODE", "Take this node's last crash before the failure, such as m2")
                 .value_parser(node)
-                .conflicts_with("crash"),
+                .conflicts_with_all(["crash", "moment"]),
             option("crash", "N", "Take the crash with this number in the list")
-                .value_parser(value_parser!(usize)),
-            flag("list", "Only list the crashes").conflicts_with_all(["DIR", "node", "crash"]),
+                .value_parser(value_parser!(usize)).conflicts_with("moment"),
+            flag("list", "Only list the crashes").conflicts_with_all(["DIR", "node", "crash", "moment"]),
         ],
     )
 }

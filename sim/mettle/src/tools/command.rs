@@ -12,10 +12,10 @@ use mettle_scenarios::file::read_text;
 
 use super::arguments::{Arguments, grammar};
 use super::export::Export;
-use super::failure::{EXIT_ERROR, describe, wanted};
+use super::failure::{EXIT_ERROR, wanted};
+use super::replay::moment_ns;
 use super::runner::Runner;
 use super::{Problem, printable_lines, say, sweep_command};
-use crate::job::Judged;
 use crate::rules::Rules;
 use crate::{FileSystem, planner, saved};
 
@@ -75,7 +75,9 @@ pub(super) fn finish(result: Result<(String, Status), Problem>) -> u8 {
             return problem.exit_code();
         }
     };
-    println!("{}", printable_lines(&text));
+    if !text.is_empty() {
+        println!("{}", printable_lines(&text));
+    }
     code
 }
 
@@ -84,7 +86,7 @@ impl Runner {
         let (report, check) = (&arguments.report(), || arguments.get::<String>("check"));
         let limit = || arguments.time_limit().expect("the limit has a default");
         match &*arguments.verb {
-            "replay" => self.replay(report, check().as_deref(), arguments.has("before-violation")),
+            "replay" => self.replay(arguments),
             "shrink" => {
                 let (plan, judged) = self.reproduce(report)?;
                 let failure = self.shrink(plan, judged, check().as_deref(), report, limit())?;
@@ -99,6 +101,11 @@ impl Runner {
                 let request = Export::new(arguments);
                 let destination = request.destination()?;
                 let (plan, judged) = self.reproduce(report)?;
+                if let Some((directory, at_ns)) =
+                    destination.clone().zip(moment_ns(arguments, &judged.verdict, None)?)
+                {
+                    return Ok((self.export_all(plan, at_ns, directory)?, Status::Pass));
+                }
                 Ok((self.export(plan, &judged, &request, destination)?, Status::Pass))
             }
             "save" => {
@@ -138,7 +145,7 @@ impl Runner {
     }
 
     /// Reads a report's plan and verdict, and adopts its options.
-    fn read(&mut self, report: &Path) -> Result<(Plan, Verdict), Problem> {
+    pub(super) fn read(&mut self, report: &Path) -> Result<(Plan, Verdict), Problem> {
         let rules = &mut self.test.system.rules;
         *rules = Rules::of_report(report).map_err(Problem::Error)?.unwrap_or_else(|| Rules {
             file_system: FileSystem::Posix,
@@ -160,50 +167,5 @@ impl Runner {
             parsed,
             serde_json::from_str(&text(&verdict)?).map_err(|error| in_file(&verdict, &error))?,
         ))
-    }
-
-    /// Runs a report's plan. Fails if that is not the run that the report recorded.
-    fn reproduce(&mut self, report: &Path) -> Result<(Plan, Judged), Problem> {
-        let (plan, recorded) = self.read(report)?;
-        let judged = self.run(&self.job(plan.clone()))?;
-        if judged.verdict.trace_hash != recorded.trace_hash {
-            return Err(Problem::error(
-                "this is not the recorded run: the test program or the plan has changed; run the test again",
-            ));
-        }
-        Ok((plan, judged))
-    }
-
-    fn replay(
-        &mut self,
-        report: &Path,
-        check: Option<&str>,
-        before_violation: bool,
-    ) -> Result<(String, Status), Problem> {
-        let (plan, recorded) = self.read(report)?;
-        let around_ns = if before_violation { wanted(&recorded, check)?.at_ns } else { None };
-        let mut judged = self.run(&self.job_around(plan, around_ns))?;
-        if judged.verdict.trace_hash == recorded.trace_hash {
-            // They include the result under the other profile.
-            judged.verdict.notes = recorded.notes;
-        }
-        let (events, verdict) = (std::mem::take(&mut judged.events[0]), &judged.verdict);
-        let mut run = if verdict.trace_hash == recorded.trace_hash {
-            format!("the same as recorded, with hash {}", verdict.trace_hash)
-        } else {
-            "not the recorded one: the test program or the plan has changed".to_owned()
-        };
-        if let Some(files) = judged.executables.as_ref().and_then(|it| it.changed_since(report)) {
-            run = format!("{run}; these files differ: {files}");
-        }
-        let text = match wanted(verdict, check) {
-            Ok(finding) => format!(
-                "seed {} fails: {}",
-                verdict.seed,
-                describe(&judged, finding, &[("run", run)], report)
-            ),
-            Err(_) => format!("seed {} passes; the run is {run}", verdict.seed),
-        };
-        Ok((events.into_iter().chain([text]).collect::<Vec<_>>().join("\n"), verdict.verdict))
     }
 }

@@ -1,17 +1,19 @@
-//! `cargo mettle export`: writes a node's disk as it was after a crash.
+//! `cargo mettle export`: writes a node's disk as it was after a crash, or all disks at one time.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
 
+use mettle_checker::display::time;
 use mettle_reports::program;
 use mettle_scenarios::Plan;
+use mettle_world::member::Member;
 
 use super::Problem;
 use super::arguments::Arguments;
 use super::failure::wanted;
 use super::runner::Runner;
 use crate::crash::{Crash, last_before};
-use crate::job::{Job, Judged};
+use crate::job::Judged;
 
 /// Maximum number of crashes that are listed without `--list`.
 const SHOWN_CRASHES: usize = 10;
@@ -73,6 +75,25 @@ fn listing(crashes: &[Crash], chosen: Option<usize>, most: usize) -> String {
 }
 
 impl Runner {
+    pub(super) fn export_all(
+        &self,
+        plan: Plan,
+        at_ns: u64,
+        directory: PathBuf,
+    ) -> Result<String, Problem> {
+        let nodes = Member::all(plan.members)
+            .map(|member| directory.join(member.to_string()).display().to_string());
+        let text = format!(
+            "wrote the disks at {} to {}",
+            time(at_ns),
+            nodes.collect::<Vec<_>>().join(", ")
+        );
+        let mut job = self.job(plan);
+        job.observation.stop_ns = Some(at_ns);
+        job.output.export_all = Some(directory);
+        self.run(&job).map(|_| text)
+    }
+
     pub(super) fn export(
         &self,
         plan: Plan,
@@ -90,7 +111,8 @@ impl Runner {
         let mut lines =
             vec![format!("wrote the disk after the {crash} to {}", directory.display())];
         lines.extend(crash.lost.iter().flatten().map(|line| format!("  {line}")));
-        let mut job = Job { exported_crash: Some(index), ..self.job(plan) };
+        let mut job = self.job(plan);
+        job.observation.exported_crash = Some(index);
         job.output.export = Some((directory, crash.clone()));
         self.run(&job)?;
         Ok(format!("{}\n\n{choices}", lines.join("\n")))

@@ -4,6 +4,7 @@ use std::fmt::{self, Display, Write as _};
 use std::path::{Path, PathBuf};
 
 use mettle_checker::display::time;
+use mettle_reports::excerpt::interleave;
 use mettle_reports::verdict::{Finding, Status, Verdict};
 pub(super) use mettle_sweep::driver::EXIT_ERROR;
 use mettle_sweep::driver::Shrunk;
@@ -103,13 +104,14 @@ pub(super) fn wanted<'v>(
 
 /// Describes a finding. `rows` are further lines, each with its label.
 pub(super) fn describe(
-    Judged { verdict, stacks, crashes, .. }: &Judged,
+    Judged { verdict, stacks, crashes, excerpt, .. }: &Judged,
     finding: &Finding,
     rows: &[(&str, String)],
     report: &Path,
 ) -> String {
     let mut text = format!("{}: {}\n\n", finding.checker, finding.reason);
-    let course = verdict.course.iter().filter(|_| verdict.findings.first() == Some(finding));
+    let course = interleave(&verdict.course, excerpt);
+    let course = course.iter().filter(|_| verdict.findings.first() == Some(finding));
     for event in course {
         let _ = writeln!(text, "  {:>12}  {}", time(event.at_ns), event.words);
     }

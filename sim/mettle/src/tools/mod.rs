@@ -9,14 +9,17 @@
 //! | `sweep_command` | the commands `sweep` and `merge` |
 //! | `cause`, `groups` | tell failures apart, and report one of each group |
 //! | `profile` | tries a failure on the journalled file system |
-//! | `export` | writes a crashed node's disk |
+//! | `replay` | repeats a run, and stops it or serves gdb |
+//! | `export` | writes the nodes' disks |
 //! | `summary`, `failure` | describe the runs that passed, and the one that failed |
-//! | `shrink`, `focus`, `why` | drive the searches of `mettle-plans` |
+//! | `shrink`, `candidates`, `focus`, `why` | drive the searches of `mettle-plans` |
+//! | `trials` | runs their candidates, and lets them resume |
 //! | `divergence` | finds where two runs of one plan differ |
 //! | `arguments`, `command` | the commands of `cargo mettle` |
 //! | `standalone` | the command `mettle`, which tests a system file |
 
 mod arguments;
+mod candidates;
 mod cause;
 mod command;
 mod divergence;
@@ -27,6 +30,7 @@ mod from_file;
 mod generator;
 mod groups;
 mod profile;
+mod replay;
 mod runner;
 mod seed_runs;
 mod sequence;
@@ -35,6 +39,7 @@ mod standalone;
 mod summary;
 mod sweep;
 mod sweep_command;
+mod trials;
 mod why;
 
 use std::io::Write as _;

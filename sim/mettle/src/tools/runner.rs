@@ -3,9 +3,12 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Output;
+use std::time::Duration;
 
 use mettle_checker::display::abridged;
+use mettle_reports::excerpt::Shapes;
 use mettle_reports::program::{CALLER_DIRECTORY, Program};
+use mettle_scenarios::settings::Floor;
 use mettle_scenarios::time::SECOND;
 use mettle_scenarios::{Plan, Scenario, seeds};
 use mettle_sweep::child::{self, Cost, Forward};
@@ -147,7 +150,7 @@ impl Runner {
             keeps_all_events: false,
             delays: Vec::new(),
             loops: Vec::new(),
-            exported_crash: None,
+            observation: job::Observation::default(),
             output: job::Output::default(),
         }
     }
@@ -162,12 +165,27 @@ impl Runner {
 
     pub(super) fn report_job(&self, plan: Plan, directory: &Path) -> Job {
         let report = Some((directory.to_owned(), self.program.clone()));
-        Job { output: job::Output { report, ..job::Output::default() }, ..self.job(plan) }
+        let mut job = self.job(plan);
+        job.output.report = report;
+        job.observation.keeps_crashes = true;
+        job
     }
 
     /// Runs a plan, and writes its report to `directory`.
     pub(super) fn report(&self, plan: Plan, directory: &Path) -> Result<Judged, Problem> {
         self.run(&self.report_job(plan, directory))
+    }
+
+    /// Returns the kinds of line that the nodes print if a plan has no faults, and then passes. Otherwise there are none.
+    pub(super) fn usual_lines(&self, plan: &Plan) -> Shapes {
+        if plan.faults.is_empty() {
+            return Shapes::default();
+        }
+        let mut job =
+            self.job(Plan { faults: Vec::new(), floor: Floor::default(), ..plan.clone() });
+        job.output.has_shapes = true;
+        let passed = self.run(&job).ok().filter(|judged| judged.verdict.findings.is_empty());
+        passed.map(|judged| judged.shapes).unwrap_or_default()
     }
 
     pub(super) fn run(&self, job: &Job) -> Result<Judged, Problem> {
@@ -192,7 +210,9 @@ impl Runner {
             return Err(failed(format!("its process ended with {status}\n{stderr}")));
         };
         match serde_json::from_str(result).map_err(|error| failed(error.to_string()))? {
-            Ok(judged) => Ok(judged),
+            Ok(judged) => {
+                Ok(Judged { real_time: Duration::from_secs_f64(cost.wall_seconds), ..judged })
+            }
             Err(Aborted { stuck: Some(Stuck::Counting(site)), .. })
                 if job.loops.len() < LOOPS_MAX && !job.loops.contains(&site) =>
             {

@@ -5,11 +5,11 @@ use mettle_excuses::table::HELD_THREAD;
 use crate::project::Project;
 use crate::support::{PTRACE, assert_has};
 
-const ROLE: &str = "[[role]]\ncommand = ['./program']\nready.line = 'up'\n";
-const SCRIPT: &str = "[[script]]\nphase = 'final'\ncommand = ['true']";
+pub(crate) const ROLE: &str = "[[role]]\ncommand = ['./program']\nready.line = 'up'\n";
+pub(crate) const SCRIPT: &str = "[[script]]\nphase = 'final'\ncommand = ['true']";
 
 /// Two threads add to a total. Each drops the mutex between its read and its write, and makes no call in between.
-const LOST_UPDATE: &str = r#"
+pub(crate) const LOST_UPDATE: &str = r#"
     #include <assert.h>
     #include <pthread.h>
     #include <stdio.h>

@@ -5,6 +5,7 @@
 extern crate mettle_testing;
 
 mod commands;
+mod debugger;
 mod engines;
 mod failures;
 mod holds;

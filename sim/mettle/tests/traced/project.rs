@@ -34,7 +34,7 @@ impl Project {
     pub(crate) fn compile(&self, source: &str) {
         std::fs::write(self.0.join("program.c"), source).unwrap();
         let mut cc = std::process::Command::new("cc");
-        cc.args(["-O1", "-pthread", "program.c", "-o", "program", "-ldl"]);
+        cc.args(["-O1", "-g", "-pthread", "program.c", "-o", "program", "-ldl"]);
         assert!(cc.current_dir(&self.0).status().unwrap().success());
     }
 

@@ -75,7 +75,14 @@ fn asked(
         others: others(verdict, &found.checker),
         shown_ns: *shown_ns,
         cause,
-        course: if is_first { verdict.course.clone() } else { Vec::new() },
+        course: if is_first {
+            mettle_reports::excerpt::interleave(
+                &verdict.course,
+                &mettle_reports::excerpt::read(report),
+            )
+        } else {
+            Vec::new()
+        },
         events: events::events(plan, until_ns, subject.program)?,
     };
     futures.end();

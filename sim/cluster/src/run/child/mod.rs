@@ -8,15 +8,20 @@ mod result;
 mod watchdog;
 
 use std::io::{Read as _, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clap::Args;
 use mettle_checker::history::{History, Origin};
+use mettle_debugger::Request;
 use mettle_reports::commands::Commands;
+use mettle_reports::timeline::Timeline;
+use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 use mettle_spec::RunSpec;
 use mettle_sweep::known::Known;
+use mettle_world::host::Host;
+use mettle_world::member::Member;
 use mettle_world::stream::Fork;
 use mettle_world::trace::{InspectOptions, Keep, Trace};
 
@@ -53,6 +58,12 @@ pub struct RunArgs {
     /// Write the members' files into this directory when the run ends or stops
     #[arg(long)]
     export: Option<PathBuf>,
+    /// The process to write a core file of when the run stops, or to serve gdb for, as JSON
+    #[arg(long, value_parser = json::<Request>)]
+    request: Option<Request>,
+    /// The time from which gdb is served (ns)
+    #[arg(long, requires = "request")]
+    gdb_from: Option<u64>,
     /// Step budget for the linearizability search
     #[arg(long, default_value_t = STEPS)]
     steps: u64,
@@ -80,13 +91,34 @@ pub fn run(args: &RunArgs, probes: &[&str], choose: Choose<'_>) -> Result<u8, Ha
     // Trace lines cost time and memory, and only a report needs them.
     let keep = if args.report.is_some() { Keep::Everything } else { Keep::Nothing };
     let trace = Trace::watched(keep, args.look.clone());
-    let watchdog = Watchdog::start(trace.clone(), args.seconds);
+    if args.report.is_some() {
+        mettle_debugger::keep_crashes();
+    }
+    let watchdog = if let Some((at_ns, request)) = args.gdb_from.zip(args.request.clone()) {
+        mettle_debugger::serve_gdb(at_ns, request, mettle_sweep::child::announce);
+        Watchdog::idle(trace.clone())
+    } else {
+        Watchdog::start(trace.clone(), args.seconds)
+    };
     let answer = match run_and_check(&spec, args, choose, trace, &watchdog) {
         Ok(answer) => answer,
         Err(error) => ChildResult::Harness { reason: error.to_string(), trace: Vec::new() },
     };
     send_result(&answer).map_err(|cause| HarnessError::AnswerUnwritten { cause })?;
     Ok(0)
+}
+
+/// Rejects a plan whose planted bugs or operations this build does not have.
+fn require_runnable(spec: &RunSpec) -> Result<(), HarnessError> {
+    if cfg!(all(madsim, not(planted))) && !spec.plants.is_empty() {
+        return Err(HarnessError::NotPlanted);
+    }
+    if let Some(tape) = spec.tape() {
+        crate::generator::check(tape)
+            .and_then(|()| crate::generator::rpc::check_script(spec))
+            .map_err(|reason| HarnessError::UnreadableTape { reason })?;
+    }
+    Ok(())
 }
 
 fn run_and_check(
@@ -96,14 +128,7 @@ fn run_and_check(
     trace: Trace,
     watchdog: &Watchdog,
 ) -> Result<ChildResult, HarnessError> {
-    if cfg!(all(madsim, not(planted))) && !spec.plants.is_empty() {
-        return Err(HarnessError::NotPlanted);
-    }
-    if let Some(tape) = spec.tape() {
-        crate::generator::check(tape)
-            .and_then(|()| crate::generator::rpc::check_script(spec))
-            .map_err(|reason| HarnessError::UnreadableTape { reason })?;
-    }
+    require_runnable(spec)?;
     let subject = choose()?;
     let target = &*subject.target;
     let not_checked = target.admit(spec)?;
@@ -112,6 +137,7 @@ fn run_and_check(
         is_reported: args.tape || args.report.is_some(),
         fork: args.fork,
         export: args.export.clone(),
+        core: args.request.clone(),
         ..Options::new(subject.clone(), trace)
     };
     #[cfg(madsim)]
@@ -122,12 +148,14 @@ fn run_and_check(
         ledger.model().not_checked_for(if place == 0 { u64::MAX } else { 0 }, what.to_owned());
     }
     watchdog.ended()?;
+    mettle_debugger::gdb_result()
+        .map_err(|reason| HarnessError::InChild { reason, trace: Vec::new() })?;
     if let Some(error) = outcome.harness.take() {
         return Err(error);
     }
     if let Some(mut still) = outcome.still.take() {
         still.members.retain(|one| args.look.of.is_none_or(|member| one.member == member));
-        return Ok(ChildResult::Stopped { page: still.to_string() });
+        return Ok(ChildResult::Stopped { page: format!("{still}{}", outcome.programs) });
     }
     // The plan in the report includes the recorded workload.
     let taped = outcome.tape.take().map(|tape| spec.with_tape(tape));
@@ -155,6 +183,7 @@ fn run_and_check(
     let unwritten = args.report.as_ref().and_then(|report| {
         let defaults = || Commands { again: verdict.repro(), ..Commands::default() };
         let commands = args.commands.clone().unwrap_or_else(defaults);
+        report_crash(report, &outcome.timeline, &verdict);
         // The verdict is valid even if the report cannot be written.
         report_dir::write(report, run, placed, &verdict, &commands).err()
     });
@@ -168,6 +197,15 @@ fn run_and_check(
     let tape = taped.filter(|_| args.tape).and_then(|taped| taped.tape().cloned());
     let judged = Judged { verdict, strikes: strikes.collect(), unwritten, tape };
     Ok(ChildResult::Judged(Box::new(judged)))
+}
+
+/// Writes the core file of the last crash that no fault explains, and shows how to open it.
+fn report_crash(report: &Path, timeline: &Timeline, verdict: &Verdict) {
+    let crash = timeline.stops.iter().rfind(|stop| !stop.explained && !verdict.findings.is_empty());
+    let host = crash.map(|stop| Host::Member(Member::new(stop.member as u8)));
+    for line in mettle_debugger::report_crash(host, report) {
+        mettle_sweep::child::announce(&line);
+    }
 }
 
 /// Writes the result to the parent as one line of JSON.

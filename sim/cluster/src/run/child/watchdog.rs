@@ -81,13 +81,18 @@ pub(super) struct Watchdog {
 }
 
 impl Watchdog {
+    /// Returns a watchdog without a thread, for a run that stands still while a user debugs it.
+    pub(super) fn idle(trace: Trace) -> Watchdog {
+        Watchdog { trace, is_checking: Arc::default() }
+    }
+
     /// Starts the watchdog thread. `seconds` is an optional wall-clock timeout.
     #[allow(
         clippy::disallowed_methods,
         reason = "it watches the real process, not the simulated world"
     )]
     pub(super) fn start(trace: Trace, seconds: Option<u64>) -> Watchdog {
-        let watchdog = Watchdog { trace: trace.clone(), is_checking: Arc::default() };
+        let watchdog = Watchdog::idle(trace.clone());
         let is_checking = watchdog.is_checking.clone();
         std::thread::spawn(move || {
             let (mut progress, begun) = (Progress::default(), std::time::Instant::now());

@@ -1,5 +1,7 @@
 //! Finds out from a process's output why it has exited.
 
+use std::collections::VecDeque;
+
 use mettle_excuses::table::EXIT_DAMAGE;
 use mettle_exec::ExitStatus;
 use mettle_faults::exits::{self, Ending, FatalMessage, mentions, reported_disk_error};
@@ -10,6 +12,8 @@ use super::stack::Stack;
 use crate::target::{Cause, Ended};
 
 const REASON_CHARS_MAX: usize = 400;
+/// How many lines are kept for a run that stops.
+const LAST_LINES: usize = 8;
 
 /// What etcd logs when it learns of its removal. It then shuts down, usually without a fatal line.
 const REMOVED: [&str; 2] = ["removed from the cluster", "permanently removed"];
@@ -44,6 +48,7 @@ const DAMAGE: [&str; 11] = [
 pub(super) struct Output {
     lines: exits::Output,
     pub(super) stack: Stack,
+    last: VecDeque<String>,
     /// When it first logged its removal (ns).
     removed_ns: Option<u64>,
 }
@@ -54,6 +59,13 @@ impl Output {
             self.removed_ns.or(REMOVED.iter().any(|it| line.contains(it)).then_some(now_ns));
         self.lines.add_line(now_ns, line);
         self.stack.add(line);
+        self.last.truncate(LAST_LINES - 1);
+        self.last.push_front(line.to_owned());
+    }
+
+    /// Returns the latest lines, oldest first.
+    pub(super) fn last_lines(&self) -> Vec<String> {
+        self.last.iter().rev().map(|line| mettle_reports::excerpt::condense(line)).collect()
     }
 
     /// `may_be_damaged` means that the plan lets faults damage the member's files.

@@ -260,6 +260,14 @@ impl Target for Executable {
         Box::pin(processes::failure())
     }
 
+    fn describe_programs(
+        &self,
+        members: &[mettle_world::member::Member],
+        core: Option<&mettle_debugger::Request>,
+    ) -> Result<String, String> {
+        processes::describe(members, core)
+    }
+
     fn end(&self) {
         processes::finish();
     }

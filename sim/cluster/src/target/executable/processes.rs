@@ -12,6 +12,7 @@ use std::task::Poll;
 
 use madsim::time::TimeHandle;
 use mettle_checker::display::duration;
+use mettle_debugger::{NodeStill, Request};
 use mettle_excuses::Release;
 use mettle_exec::{Event, ExitStatus, Function, Machines, Names, Process};
 use mettle_observe::model::Flags;
@@ -21,7 +22,7 @@ use mettle_platform::hook::Hook as _;
 use mettle_reports::timeline::Topic;
 use mettle_scenarios::fault::executable::{FUNCTION, KERNEL_PROBES};
 use mettle_spec::RunSpec;
-use mettle_world::disk::{Caller, IoMode, Profile};
+use mettle_world::disk::{Caller, IoMode, Profile, Volume};
 use mettle_world::environment::Environment;
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
@@ -59,6 +60,8 @@ struct State {
     /// The breakpoints in each program.
     functions: BTreeMap<&'static PathBuf, Vec<Function>>,
     running: RefCell<BTreeMap<Member, Weak<RefCell<Process>>>>,
+    /// That of each member's latest process.
+    outputs: RefCell<BTreeMap<Member, Rc<RefCell<Output>>>>,
     swapped: RefCell<BTreeSet<Member>>,
     /// Why the run cannot have a verdict.
     failure: watch::Sender<String>,
@@ -113,6 +116,7 @@ pub(crate) fn start(
         probes,
         functions,
         running: RefCell::default(),
+        outputs: RefCell::default(),
         swapped: RefCell::default(),
         failure,
     };
@@ -147,9 +151,35 @@ pub(crate) fn finish() {
     }
 }
 
+/// Describes the members of a run that has stopped, and writes the core file that is wanted.
+pub(crate) fn describe(members: &[Member], core: Option<&Request>) -> Result<String, String> {
+    let State { machines, environment, outputs, .. } = state();
+    let describe = |member: &Member| {
+        let output = outputs.borrow().get(member).map(|output| output.borrow().last_lines());
+        let still = NodeStill {
+            name: member.to_string(),
+            processes: with_process(*member, |host| mettle_debugger::describe_processes(host))
+                .unwrap_or_default(),
+            sockets: machines.list_sockets(Host::Member(*member)),
+            unsynced: environment.disk.with(*member, Volume::list_unsynced),
+            output: output.unwrap_or_default(),
+        };
+        format!("\n{still}")
+    };
+    let mut parts: Vec<String> = members.iter().map(describe).collect();
+    if let Some(Request { target, output: mettle_debugger::Output::Core(path) }) = core {
+        let lines = with_process(Member::new(target.node), |host| {
+            mettle_debugger::write_core(host, target, path)
+        });
+        parts.push(format!("\n{}", lines.ok_or_else(|| target.absence())??.join("\n")));
+    }
+    Ok(parts.concat())
+}
+
 /// Runs one process of a member until it exits.
 pub(super) async fn run(boot: Boot, stop: BoxFuture<'static, ()>) -> Result<(), Ended> {
     let (state, output) = (state(), Rc::<RefCell<Output>>::default());
+    state.outputs.borrow_mut().insert(boot.member, output.clone());
     if boot.number == 1 {
         sleep_until(boot.member.index() as u64 * FIRST_START_GAP_NS).await;
     }

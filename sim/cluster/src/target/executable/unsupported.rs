@@ -60,3 +60,8 @@ impl Holding {
 pub(crate) fn hold_threads(_: &[Member]) -> Option<Holding> {
     None
 }
+
+#[allow(clippy::unnecessary_wraps, reason = "it mirrors the interface of `processes`")]
+pub(crate) fn describe<R>(_: &[Member], _: Option<&R>) -> Result<String, String> {
+    Ok(String::new())
+}

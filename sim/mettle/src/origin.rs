@@ -1,0 +1,56 @@
+//! `origin.json`: what a run was made from, besides its plan and its executables. It tells why a replay differs.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use mettle_reports::program::Program;
+use mettle_scenarios::file::read_text;
+use mettle_scenarios::system::keys;
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_128;
+
+pub(crate) const FILE: &str = "origin.json";
+
+/// The start of an executable has its build id and the sizes of its parts. Hashing all of it would take seconds.
+const HEAD_BYTES: u64 = 4096;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Origin {
+    /// The hash of the start of the test program, or of `mettle`.
+    program: String,
+    /// The hash of each key of the system file that describes the system. Comments and layout do not count.
+    system_file: BTreeMap<String, String>,
+}
+
+pub(crate) fn hash(bytes: &[u8]) -> String {
+    format!("{:032x}", XxHash3_128::oneshot(bytes))
+}
+
+impl Origin {
+    pub(crate) fn of(program: &Program, is_system_file: bool) -> io::Result<Origin> {
+        let mut head = Vec::new();
+        File::open(&program.path)?.take(HEAD_BYTES).read_to_end(&mut head)?;
+        let text =
+            if is_system_file { read_text(Path::new(&program.test))? } else { String::new() };
+        let table: toml::Table = text.replace("\r\n", "\n").parse().unwrap_or_default();
+        let parts = table.into_iter().filter(|(key, _)| keys().contains(&&**key));
+        let system_file =
+            parts.map(|(key, value)| (key, hash(value.to_string().as_bytes()))).collect();
+        Ok(Origin { program: hash(&head), system_file })
+    }
+
+    /// Lists what has changed since a report was written. Returns `None` if the report does not say.
+    pub(crate) fn changes_since(&self, report: &Path, tool: &str) -> Option<Vec<String>> {
+        let old: Origin = serde_json::from_str(&read_text(&report.join(FILE)).ok()?).ok()?;
+        let is_changed = |key: &&&str| old.system_file.get(**key) != self.system_file.get(**key);
+        let mut changes: Vec<String> = keys()
+            .iter()
+            .filter(is_changed)
+            .map(|key| format!("`{key}` has changed in the system file"))
+            .collect();
+        changes.extend((old.program != self.program).then(|| format!("{tool} is another build")));
+        Some(changes)
+    }
+}
