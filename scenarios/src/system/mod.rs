@@ -16,6 +16,8 @@ pub use action::{Action, Place};
 pub use clients::{Clients, Generator};
 use program::MACHINE_KEYS;
 pub use program::Program;
+#[doc(hidden)]
+pub use program::{IN_MEMORY, Image};
 
 /// Some of the keys that a system file has besides those of a scenario. [`keys`] has all.
 pub const KEYS: [&str; 12] = [
@@ -84,6 +86,9 @@ pub struct Role {
     pub nodes: u32,
     /// How long after the start of the traffic they start (ns).
     pub joins_after_ns: u64,
+    /// The earlier roles that must be ready before they first start.
+    #[doc(hidden)]
+    pub after: Vec<String>,
     /// What they run.
     pub program: Program,
     /// How to tell that one serves.
@@ -114,6 +119,9 @@ pub struct Readiness {
     pub line: Option<String>,
     /// This succeeds on another host.
     pub program: Option<Program>,
+    /// Whether that runs on the node itself instead.
+    #[doc(hidden)]
+    pub is_on_node: bool,
 }
 
 /// A program that passes by its exit code.
@@ -132,7 +140,12 @@ pub struct Script {
     pub program: Program,
 }
 
+/// Opens the image with a name, relative to a directory. The error is the problem and its remedy.
+#[doc(hidden)]
+pub type OpenImage = fn(&Path, &str) -> Result<Image, (String, String)>;
+
 struct Context {
+    open_image: OpenImage,
     directory: PathBuf,
     variables: BTreeMap<String, String>,
     unused: RefCell<BTreeSet<String>>,
@@ -166,6 +179,23 @@ impl SystemFile {
         text: &str,
         settings: &BTreeMap<String, String>,
     ) -> Result<SystemFile, LoadError> {
+        let refuse = |_: &_, _: &_| {
+            Err((
+                "images need the command `mettle`".to_owned(),
+                "run the file with that".to_owned(),
+            ))
+        };
+        SystemFile::parse_with_images(path, text, settings, refuse)
+    }
+
+    /// Like [`SystemFile::parse`], for a file that may name images.
+    #[doc(hidden)]
+    pub fn parse_with_images(
+        path: &Path,
+        text: &str,
+        settings: &BTreeMap<String, String>,
+        open_image: OpenImage,
+    ) -> Result<SystemFile, LoadError> {
         let layers = &Layers::load(
             &path.display().to_string(),
             text.trim_start_matches('\u{feff}'),
@@ -182,15 +212,17 @@ impl SystemFile {
         let directory = std::path::absolute(path).unwrap_or_default().with_file_name("");
         let variables = variables(root, settings)?;
         let unused = RefCell::new(variables.keys().cloned().collect());
-        let context = &Context { directory, variables, unused };
+        let context = &Context { open_image, directory, variables, unused };
         let mut machine = Program::usual();
         if let Some(table) = root.section("machine", "[machine]")? {
             table.only(&MACHINE_KEYS)?;
             machine = machine.with_machine(&table, context)?;
         }
         let program = |table: &Section<'_>, keys: &[&str]| machine.read(table, keys, context);
-        let roles = root.sections("role")?.into_iter().map(|it| role(&it, &program, context));
-        let mut roles: Vec<Role> = roles.collect::<Result<_, _>>()?;
+        let mut roles = Vec::new();
+        for table in root.sections("role")? {
+            roles.push(role(&table, &roles, &program, context)?);
+        }
         if roles.is_empty() {
             return Err(root
                 .complain("role", "the file has no `[[role]]`")
@@ -261,13 +293,15 @@ fn variables(
 
 fn role(
     table: &Section<'_>,
+    earlier: &[Role],
     program: ReadProgram<'_>,
     context: &Context,
 ) -> Result<Role, LoadError> {
-    let program = program(table, &["name", "nodes", "joins_after", "ready", "leader"])?;
+    let mut program =
+        program(table, &["name", "nodes", "joins_after", "after", "ready", "leader"])?;
     let ready = table.section("ready", "`ready`")?.map(|ready| {
         let keys = ["port", "line", "command"];
-        ready.only(&keys)?;
+        ready.only(&[&keys[..], &["on_node"]].concat())?;
         if !keys.iter().any(|key| ready.has(key)) {
             return Err(table
                 .complain("ready", "`ready` is empty")
@@ -282,18 +316,42 @@ fn role(
                 .transpose()?
                 .map(|it| context.fill(&it)),
             program: program.sibling("command", &ready, context)?,
+            is_on_node: ready.flag("on_node")?.unwrap_or(false),
         })
     });
+    let ready = ready.transpose()?;
     let leader =
         table.section("leader", "`leader`")?.map(|leader| leadership(&leader, &program, context));
+    let leader = leader.transpose()?;
+    if let Some(Readiness { program: Some(test), is_on_node: true, .. }) = &ready {
+        program.add_missing_files(test);
+    }
     Ok(Role {
-        leader: leader.transpose()?,
+        leader,
         name: if table.has("name") { table.required("name")? } else { "node".to_owned() },
         nodes: table.number("nodes", 1..=128)?.unwrap_or(1) as u32,
         joins_after_ns: table.time("joins_after")?.unwrap_or(0),
-        ready: ready.transpose()?,
+        after: awaited(table, earlier)?,
+        ready,
         program,
     })
+}
+
+/// Reads `after`. It names only earlier roles, so there can be no cycle.
+fn awaited(table: &Section<'_>, earlier: &[Role]) -> Result<Vec<String>, LoadError> {
+    let names = table.strings("after")?.unwrap_or_default();
+    let can_be_awaited = |name: &str| {
+        let mut roles = earlier.iter().filter(|role| role.name == name).peekable();
+        roles.peek().is_some() && roles.all(|role| role.ready.is_some() && role.joins_after_ns == 0)
+    };
+    match names.iter().find(|name| !can_be_awaited(name.value)) {
+        Some(name) => Err(table.reject(
+            name,
+            format!("a role cannot wait for `{}`", name.value),
+            "name an earlier role that has `ready`, and no `joins_after`",
+        )),
+        None => Ok(names.iter().map(|name| name.value.to_owned()).collect()),
+    }
 }
 
 fn leadership(

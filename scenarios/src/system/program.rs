@@ -8,10 +8,13 @@ use crate::error::LoadError;
 use crate::reader::{Located, Section};
 
 /// The keys that describe a machine. `[machine]` has their defaults.
-pub(super) const MACHINE_KEYS: [&str; 4] = ["env", "files", "mount", "user"];
+pub(super) const MACHINE_KEYS: [&str; 7] =
+    ["image", "env", "files", "mount", "disk", "directory", "user"];
 /// The real directories of installed programs, which every machine has.
 const INSTALLED: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// The directories that the kernel serves from memory.
+pub const IN_MEMORY: [&str; 6] = ["/dev", "/proc", "/run", "/sys", "/tmp", "/var/tmp"];
 /// Where a machine has the files beside the system file that a command names.
 const APP: &str = "/app";
 
@@ -29,6 +32,29 @@ pub struct Program {
     pub mounts: BTreeMap<String, PathBuf>,
     /// The id of the user and the group.
     pub user: u32,
+    /// The image that is its root.
+    #[doc(hidden)]
+    pub image: Option<Image>,
+    /// The directories on the disk, besides `/data`.
+    #[doc(hidden)]
+    pub disk: Vec<String>,
+    /// The first working directory, if it is not the usual one.
+    #[doc(hidden)]
+    pub directory: Option<String>,
+}
+
+/// An unpacked container image, and its configuration.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Image {
+    /// The real directory with its files.
+    pub root: PathBuf,
+    pub entry_point: Vec<String>,
+    pub arguments: Vec<String>,
+    pub env: BTreeMap<String, String>,
+    pub user: u32,
+    pub directory: Option<String>,
+    pub volumes: Vec<String>,
 }
 
 impl Program {
@@ -51,8 +77,80 @@ impl Program {
         keys: &[&str],
         context: &Context,
     ) -> Result<Program, LoadError> {
-        table.only(&[keys, &["command"], &MACHINE_KEYS].concat())?;
-        self.clone().with_machine(table, context)?.with_command("command", table, context)
+        table.only(&[keys, &["command", "arguments"], &MACHINE_KEYS].concat())?;
+        let program = self.clone().with_machine(table, context)?;
+        match (&program.image, table.has("command"), table.has("arguments")) {
+            (Some(_), false, _) => program.with_entry_point(table, context),
+            (_, _, false) => program.with_command("command", table, context),
+            _ => {
+                let complaint =
+                    table.complain("arguments", "`arguments` are for the entry point of an image");
+                Err(complaint.remedy("write either `command`, or `image` and `arguments`").into())
+            }
+        }
+    }
+
+    /// Sets the image's own command, with the table's arguments if it has any.
+    fn with_entry_point(
+        mut self,
+        table: &Section<'_>,
+        context: &Context,
+    ) -> Result<Program, LoadError> {
+        let Image { entry_point, arguments, .. } = self.image.clone().unwrap_or_default();
+        let given = table.strings("arguments")?;
+        let given = given.map(|words| {
+            words.iter().map(|word| self.place(context.fill(word.value), context)).collect()
+        });
+        self.command = [entry_point, given.unwrap_or(arguments)].concat();
+        if self.command.is_empty() || self.command.iter().any(|word| word.contains('\0')) {
+            return Err(table
+                .complain("image", "the image has no valid command")
+                .remedy("add `command`")
+                .into());
+        }
+        Ok(self)
+    }
+
+    /// Replaces the real machine's programs, and the defaults that go with them.
+    fn with_image(mut self, image: Image) -> Program {
+        let replaced = self.image.take().unwrap_or_default();
+        let usual = Program::usual();
+        self.mounts.retain(|path, real| usual.mounts.get(path) != Some(real));
+        self.env
+            .retain(|name, value| usual.env.get(name).or(replaced.env.get(name)) != Some(value));
+        self.env = usual.env.into_iter().chain(image.env.clone()).chain(self.env).collect();
+        self.disk.retain(|path| !replaced.volumes.contains(path));
+        self.disk.extend(image.volumes.iter().cloned());
+        self.directory = Some(image.directory.clone().unwrap_or_else(|| "/".to_owned()));
+        Program { user: image.user, image: Some(image), ..self }
+    }
+
+    /// Reads the keys that describe the root.
+    fn with_root(mut self, table: &Section<'_>, context: &Context) -> Result<Program, LoadError> {
+        if let Some(given) = table.string("image")? {
+            let name = context.fill(given.value);
+            let image = (context.open_image)(&context.directory, &name);
+            self = self.with_image(
+                image.map_err(|(problem, remedy)| table.reject(&given, problem, &remedy))?,
+            );
+        }
+        for given in table.strings("disk")?.unwrap_or_default() {
+            let path = simulated(table, &context.fill(given.value), &given)?;
+            if let Some(special) = IN_MEMORY.iter().find(|special| {
+                Path::new(&path).starts_with(special) || Path::new(special).starts_with(&path)
+            }) {
+                let problem =
+                    format!("{path} cannot be on the disk, because {special} is in memory");
+                return Err(table.reject(&given, problem, "name another directory"));
+            }
+            self.disk.push(path);
+        }
+        if let Some(given) = table.string("directory")? {
+            let path = context.fill(given.value);
+            self.directory =
+                Some(if path == "/" { path } else { simulated(table, &path, &given)? });
+        }
+        Ok(self)
     }
 
     /// Adds the mounts and files of `other` at the paths that this lacks.
@@ -70,6 +168,7 @@ impl Program {
         table: &Section<'_>,
         context: &Context,
     ) -> Result<Program, LoadError> {
+        self = self.with_root(table, context)?;
         for (name, value) in table.string_table("env", "`env`")? {
             if name.is_empty() || name.contains(['=', '\0']) || value.value.contains('\0') {
                 let problem = format!("{name:?} cannot be an environment variable");
@@ -132,6 +231,9 @@ impl Program {
         self.command =
             words.iter().map(|word| self.place(context.fill(word.value), context)).collect();
         let path = Path::new(&self.command[0]);
+        if self.image.is_some() {
+            return Ok(self);
+        }
         if path.is_relative() && self.command[0].contains('/') {
             let problem = format!("there is no file {}", context.directory.join(path).display());
             return Err(table.reject(
@@ -172,9 +274,5 @@ fn simulated(table: &Section<'_>, path: &str, value: &Located<&str>) -> Result<S
         return Ok(plain.to_owned());
     }
     let problem = format!("{path:?} cannot be a path on the simulated machine");
-    Err(table.reject(
-        value,
-        problem,
-        "write an absolute path as the key, such as \"/etc/app.conf\"",
-    ))
+    Err(table.reject(value, problem, "write an absolute path, such as \"/etc/app.conf\""))
 }

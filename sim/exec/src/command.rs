@@ -7,7 +7,7 @@ use mettle_kernel::{Call, Event, Notice, Outcome};
 use mettle_ptrace::Program;
 
 use crate::channel::Channel;
-use crate::view::Supplies;
+use crate::view::{Root, Supplies};
 
 /// How a run goes on where the simulation is incomplete.
 #[derive(Default)]
@@ -104,6 +104,12 @@ impl Command {
     /// Mounts a real file or directory at its own path, if it exists and the machine can have it there.
     pub fn readable(mut self, real: impl Into<PathBuf>) -> Command {
         self.supplies.readable.push(real.into());
+        self
+    }
+
+    /// Makes the root writable, with the files of an image or else the usual ones. Each start discards the changes.
+    pub fn root(mut self, root: Root) -> Command {
+        self.supplies.root = Some(root);
         self
     }
 

@@ -189,6 +189,10 @@ impl mettle_kernel::Guest for Caller<'_> {
         (self.traced.callbacks.borrow_mut().on_event)(event);
     }
 
+    fn notify(&self, notice: Notice<'_>) {
+        self.traced.notify(notice);
+    }
+
     fn provide(&self, path: &str) -> Outcome<Provided> {
         self.traced.view.provide(path)
     }

@@ -35,3 +35,4 @@ pub use mettle_ptrace::Support;
 pub use process::{Ending, Escape, Process, ProcessView, ThreadView, Watcher, watch};
 #[cfg(feature = "symbols")]
 pub use symbols::{find_functions, functions_at};
+pub use view::Root;

@@ -137,14 +137,19 @@ fn prepare_files(sys: &mut Sys, view: &View) -> io::Result<()> {
         io::Error::other(format!("cannot write the initial files: {}", start::describe(failure)))
     };
     sys.install_etc(view.initial_etc()).map_err(failed)?;
-    if !sys.has_blank_disk() {
-        return Ok(());
+    if sys.has_blank_disk() {
+        let files = view.initial_disk()?;
+        if !files.is_empty() || sys.user() != 0 {
+            sys.install(files).map_err(failed)?;
+        }
     }
-    let files = view.initial_disk()?;
-    if files.is_empty() && sys.user() == 0 {
-        return Ok(());
+    if let Some(root) = &view.root {
+        sys.mount_root(mettle_kernel::Root {
+            on_disk: root.outermost().into_iter().cloned().collect(),
+            has_own_loader: root.image.is_some(),
+        });
     }
-    sys.install(files).map_err(failed)
+    start::enter_directory(sys, view)
 }
 
 impl fmt::Debug for Machines {

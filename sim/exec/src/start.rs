@@ -61,7 +61,9 @@ pub(crate) fn load(
     user: u32,
     view: &View,
 ) -> Result<Guest, Error> {
-    let mut program = Program::new(format!("/proc/self/fd/{}", executable.file.as_raw_fd()));
+    let path_of = |file: &File| format!("/proc/self/fd/{}", file.as_raw_fd());
+    let mut program = Program::new(path_of(&executable.file));
+    program.loader = executable.loader.as_deref().map(|loader| path_of(loader).into());
     let variables = executable.env.iter().filter_map(|text| {
         let at = text.iter().position(|byte| *byte == b'=').filter(|at| *at > 0)?;
         Some((OsString::from_vec(text[..at].into()), OsString::from_vec(text[at + 1..].into())))
@@ -107,7 +109,7 @@ pub(crate) fn load_inside(
             }
             Err(Failure::Errno(libc::ENOENT)) => {
                 return Err(
-                    "the simulated machine lacks the interpreter on its first line".to_owned()
+                    "the simulated machine lacks its dynamic loader, or the interpreter on its first line".to_owned()
                 );
             }
             Err(Failure::Errno(libc::EACCES)) => {
@@ -127,4 +129,14 @@ pub(crate) fn load_inside(
     let place =
         if name.contains('/') { String::new() } else { format!(" in its PATH, {directories}") };
     Err(format!("the simulated machine has no such file{place}: install it, or mount it"))
+}
+
+/// Gives a new process the working directory of its root.
+pub(crate) fn enter_directory(sys: &mut Sys, view: &View) -> io::Result<()> {
+    let Some(directory) = view.root.as_ref().and_then(|root| root.directory.as_ref()) else {
+        return Ok(());
+    };
+    let failed =
+        |failure| io::Error::other(format!("cannot start in {directory}: {}", describe(failure)));
+    sys.start_in(directory).map(drop).map_err(failed)
 }

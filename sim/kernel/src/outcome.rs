@@ -53,6 +53,9 @@ pub enum Notice<'a> {
     /// A thread waits in a loop that counts its turns, which ends the run. These are an address in it, and the code there.
     #[doc(hidden)]
     CountingLoop([u64; 2]),
+    /// It has synced the file at this path, which is not on the disk.
+    #[doc(hidden)]
+    SyncedInMemory(&'a str),
 }
 
 /// How a process ended, as its parent would see it.

@@ -17,8 +17,17 @@ pub struct Command {
     pub(crate) libraries: Vec<PathBuf>,
     pub(crate) mounts: BTreeMap<String, PathBuf>,
     pub(crate) user: u32,
+    pub(crate) root: Option<WritableRoot>,
     pub(crate) is_inside: bool,
     pub(crate) reads_requests: bool,
+}
+
+#[derive(Clone, Debug)]
+#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code, reason = "nothing can run it"))]
+pub(crate) struct WritableRoot {
+    pub(crate) image: Option<PathBuf>,
+    pub(crate) on_disk: Vec<String>,
+    pub(crate) directory: Option<String>,
 }
 
 impl Command {
@@ -32,6 +41,7 @@ impl Command {
             libraries: Vec::new(),
             mounts: BTreeMap::new(),
             user: 0,
+            root: None,
             is_inside: false,
             reads_requests: false,
         }
@@ -76,6 +86,18 @@ impl Command {
     /// Sets the id of the user and the group, which own `/data`. The default is root.
     pub fn user(self, id: u32) -> Command {
         Command { user: id, ..self }
+    }
+
+    /// Makes the root writable until the next start. It may be an unpacked image, have further directories on the disk,
+    /// and another working directory.
+    #[doc(hidden)]
+    pub fn writable_root(
+        self,
+        image: Option<PathBuf>,
+        on_disk: Vec<String>,
+        directory: Option<String>,
+    ) -> Command {
+        Command { root: Some(WritableRoot { image, on_disk, directory }), ..self }
     }
 
     /// Adds a real directory, whose shared libraries the program finds in place of the system's.

@@ -233,9 +233,14 @@ fn last_output(log: &[LogLine], host: Host) -> Vec<String> {
 
 fn around(lines: &[Line], at_ns: u64) -> [Vec<String>; 2] {
     let (before, after) = lines.split_at(lines.partition_point(|line| line.at_ns <= at_ns));
-    let shown =
-        [&before[before.len().saturating_sub(AROUND[0])..], &after[..after.len().min(AROUND[1])]];
-    shown.map(|lines| lines.iter().map(Line::to_string).collect())
+    // Packets and their hashes would crowd out all that explains anything.
+    let text = |line: &Line| {
+        let text = line.to_string();
+        (line.kind != Kind::Net || !text.contains(" tx ") && !text.contains(" rx ")).then_some(text)
+    };
+    let mut earlier: Vec<String> = before.iter().rev().filter_map(text).take(AROUND[0]).collect();
+    earlier.reverse();
+    [earlier, after.iter().filter_map(text).take(AROUND[1]).collect()]
 }
 
 pub(crate) fn command(verb: &str, directory: &Path) -> String {

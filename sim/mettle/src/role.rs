@@ -21,6 +21,8 @@ pub struct Role {
     pub(crate) main_type: &'static str,
     pub(crate) main: Main,
     pub(crate) ready: Option<Arc<Readiness>>,
+    /// The roles that must be ready before its nodes first start.
+    pub(crate) after: Vec<String>,
     pub(crate) leader: Option<LeaderTest>,
 }
 
@@ -76,6 +78,7 @@ impl Role {
             main_type: std::any::type_name_of_val(&main),
             main: Main::Function(Arc::new(main)),
             ready: None,
+            after: Vec::new(),
             leader: None,
         }
     }
@@ -93,6 +96,7 @@ impl Role {
             main_type: std::any::type_name_of_val(&command),
             main: Main::Command(Arc::new(command)),
             ready: None,
+            after: Vec::new(),
             leader: None,
         }
     }

@@ -24,6 +24,8 @@ pub(crate) fn command(program: &Program, host: Host) -> Command {
         Command::inside(&fill(&program.command[0])).args(program.command[1..].iter().map(fill));
     command = program.env.iter().fold(command, |it, (name, value)| it.env(name, fill(value)));
     command = program.files.iter().fold(command, |it, (path, text)| it.file(path, fill(text)));
+    let image = program.image.as_ref().map(|image| image.root.clone());
+    command = command.writable_root(image, program.disk.clone(), program.directory.clone());
     program.mounts.iter().fold(command, |it, (path, real)| it.mount(path, real)).user(program.user)
 }
 

@@ -178,6 +178,9 @@ fn notes(system: &System, state: &State) -> Vec<Finding> {
     let others = others.chain(state.failed_sidecars.iter().map(|name| {
         format!("a node's process `{name}`, which exited with an error: only the first process must stay up")
     }));
+    let others = others.chain(state.synced_in_memory.iter().map(|directory| {
+        format!("the files that a node synced in {directory}/, which each start discards: add it to `disk`")
+    }));
     let failed = state.actions.iter().filter(|(_, has_succeeded)| !**has_succeeded);
     let others = others
         .chain(failed.map(|(name, _)| format!("the action `{name}`, because it never succeeded")));

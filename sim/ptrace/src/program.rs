@@ -5,7 +5,7 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::error::{Error, Result};
 use crate::raw;
 use crate::tracee::Tracee;
 
-const DAMAGED: &str = "it is a damaged ELF file, or not an executable one";
+pub(crate) const DAMAGED: &str = "it is a damaged ELF file, or not an executable one";
 
 /// An executable, and everything that it can observe at its start.
 #[derive(Clone, Debug)]
@@ -23,6 +23,8 @@ const DAMAGED: &str = "it is a damaged ELF file, or not an executable one";
 pub struct Program {
     /// The real file. The guest never sees this path, and `PATH` is not searched.
     pub path: PathBuf,
+    /// The dynamic loader to use, in place of the real one at the path that the program names.
+    pub loader: Option<PathBuf>,
     /// The arguments, beginning with the program's name.
     pub args: Vec<OsString>,
     /// The whole environment. The guest sees it sorted by name.
@@ -42,6 +44,7 @@ impl Program {
     pub fn new(path: impl Into<PathBuf>) -> Program {
         Program {
             path: path.into(),
+            loader: None,
             args: vec!["program".into()],
             env: Vec::new(),
             seed: 0,
@@ -53,7 +56,7 @@ impl Program {
 
     /// Returns the process, stopped before its first instruction, with `shared` as its standard output.
     pub(crate) fn start(&self, shared: File) -> Result<Tracee> {
-        let file = self.open()?;
+        let file = self.open(self.loader.as_ref().unwrap_or(&self.path))?;
         let expected = file.metadata()?;
         let (name, args) =
             self.args.split_first().ok_or_else(|| self.error("its arguments lack its name"))?;
@@ -78,12 +81,12 @@ impl Program {
         Ok(tracee)
     }
 
-    fn open(&self) -> Result<File> {
+    pub(crate) fn open(&self, path: &Path) -> Result<File> {
         // Opening a named pipe would block.
-        if !fs::metadata(&self.path).map_err(|error| self.error(error))?.is_file() {
+        if !fs::metadata(path).map_err(|error| self.error(error))?.is_file() {
             return Err(self.error("it is not a regular file"));
         }
-        let file = File::open(&self.path).map_err(|error| self.error(error))?;
+        let file = File::open(path).map_err(|error| self.error(error))?;
         let mut header = Vec::new();
         (&file).take(20).read_to_end(&mut header).map_err(|error| self.error(error))?;
         Err(self.error(match header[..] {

@@ -23,8 +23,11 @@ pub(super) struct Library {
 
 /// Returns a real path of the executable. For one that exists only in the simulation, it ends with the process.
 pub(super) fn executable(snapshot: &Snapshot) -> PathBuf {
-    let link = snapshot.proc_path("exe");
-    std::fs::canonicalize(&link).unwrap_or(link)
+    // With a loader of its own, Linux knows only that as the executable.
+    let entry = snapshot.auxiliary(libc::AT_ENTRY).unwrap_or(0);
+    let mappings = snapshot.mappings().unwrap_or_default();
+    let program = mappings.iter().find(|mapping| mapping.range.contains(&entry));
+    program.and_then(Mapping::real_file).map_or_else(|| snapshot.proc_path("exe"), PathBuf::from)
 }
 
 /// Returns the real file that is mapped at an address, if there is one.

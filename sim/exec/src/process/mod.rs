@@ -156,6 +156,7 @@ impl Process {
         let traced = self.traced().clone();
         let loader = Loader(&traced.view);
         let mut sys = self.kernel.enter(main, &loader);
+        start::enter_directory(&mut sys, &traced.view)?;
         program.seed = sys.schedule(id).below(u64::MAX);
         let guest = start::load_inside(&mut sys, &path, &program, &traced.view);
         drop(sys);

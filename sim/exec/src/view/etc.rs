@@ -6,6 +6,10 @@ use mettle_world::member::Member;
 /// The number of members in `/etc/hosts`.
 const NAMED_MEMBERS: u8 = 128;
 
+/// The files that describe the host and its network, and so replace those of an image.
+pub(super) const OF_HOST: [&str; 4] =
+    ["/etc/hostname", "/etc/hosts", "/etc/machine-id", "/etc/nsswitch.conf"];
+
 /// Returns the path and the text of each, for a host whose first process runs as `user`.
 pub(super) fn files(host: Host, user: u32) -> [(&'static str, String); 8] {
     let members = (1..=NAMED_MEMBERS).map(|number| Host::Member(Member::new(number)));

@@ -1,4 +1,4 @@
-//! Collects the files that a command supplies within `/data` and `/etc`.
+//! Collects the files that a command supplies on its disk and in `/etc`.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use bytes::Bytes;
-use mettle_kernel::{DATA_DIR, ETC_DIR, InitialFile};
+use mettle_kernel::{DATA_DIR, ETC_DIR, InitialFile, Provided};
 
-use super::{View, within};
+use super::{Root, View, image, within};
 use crate::files::unreadable;
+use crate::start;
 
 /// The limits of an initial disk. They also end a cycle of links.
 const FILES_MAX: usize = 100_000;
@@ -19,6 +20,20 @@ const BYTES_MAX: u64 = 1 << 30;
 struct Disk {
     files: Vec<InitialFile>,
     bytes: u64,
+}
+
+impl Disk {
+    /// Fails unless there is room for another file of this size.
+    fn count(&mut self, bytes: u64) -> io::Result<()> {
+        self.bytes += bytes;
+        if self.files.len() >= FILES_MAX || self.bytes > BYTES_MAX {
+            let limits = format!("{FILES_MAX} files and {} GiB", BYTES_MAX >> 30);
+            return Err(io::Error::other(format!(
+                "the initial disk exceeds its limits of {limits}"
+            )));
+        }
+        Ok(())
+    }
 }
 
 fn files_in(directory: &str, files: &BTreeMap<String, Bytes>) -> impl Iterator<Item = InitialFile> {
@@ -45,6 +60,24 @@ impl View {
     /// Returns the contents of the initial disk, parents first.
     pub(crate) fn initial_disk(&self) -> io::Result<Vec<InitialFile>> {
         let mut disk = Disk::default();
+        if let Some(image) = self.image()
+            && let Some((Provided::Directory, Some(real))) = image::find(image, DATA_DIR)
+        {
+            for name in self.used.list(&real)? {
+                self.copy_provided(&format!("{DATA_DIR}/{name}"), name, &mut disk)?;
+            }
+        }
+        let in_data = self
+            .root
+            .iter()
+            .flat_map(|root| &root.on_disk)
+            .filter_map(|path| within(path, DATA_DIR));
+        for path in in_data.filter(|path| !path.is_empty()) {
+            disk.files.push(InitialFile { path: path.to_owned(), mode: 0o755, contents: None });
+        }
+        for directory in self.root.iter().flat_map(Root::outermost) {
+            self.copy_provided(directory, directory[1..].to_owned(), &mut disk)?;
+        }
         for (point, real) in &self.mounts {
             if let Some(path) = within(point, DATA_DIR) {
                 self.copy(real, path.to_owned(), &mut disk)?;
@@ -54,17 +87,41 @@ impl View {
         Ok(disk.files)
     }
 
+    /// Copies what the machine would otherwise have at `from`, with its links.
+    fn copy_provided(&self, from: &str, path: String, disk: &mut Disk) -> io::Result<()> {
+        let failed =
+            |failure| io::Error::other(format!("cannot read {from}: {}", start::describe(failure)));
+        let Some((provided, real)) = self.find(from) else { return Ok(()) };
+        let real_mode =
+            real.and_then(|real| real.metadata().ok()).map(|metadata| metadata.mode() & 0o777);
+        let (mode, contents) = match provided {
+            Provided::Link(target) => (libc::S_IFLNK, Some(Bytes::from(target))),
+            Provided::File { len, is_executable, .. } => {
+                disk.count(len)?;
+                let usual = if is_executable { 0o755 } else { 0o644 };
+                (
+                    real_mode.unwrap_or(usual),
+                    Some(self.read(from).map_err(failed)?.read(0, u64::MAX)?),
+                )
+            }
+            _ => (real_mode.unwrap_or(0o755), None),
+        };
+        disk.count(0)?;
+        let mut names =
+            if contents.is_none() { self.list(from).map_err(failed)? } else { Vec::new() };
+        names.sort_unstable();
+        names.dedup();
+        disk.files.push(InitialFile { path: path.clone(), mode, contents });
+        names.iter().try_for_each(|name| {
+            self.copy_provided(&format!("{from}/{name}"), format!("{path}/{name}"), disk)
+        })
+    }
+
     /// Follows links.
     fn copy(&self, real: &Path, path: String, disk: &mut Disk) -> io::Result<()> {
         let metadata = fs::metadata(real).map_err(|error| unreadable(real, &error))?;
         let mode = metadata.mode() & 0o777;
-        disk.bytes += metadata.len();
-        if disk.files.len() >= FILES_MAX || disk.bytes > BYTES_MAX {
-            let limits = format!("{FILES_MAX} files and {} GiB", BYTES_MAX >> 30);
-            return Err(io::Error::other(format!(
-                "the initial disk exceeds its limits of {limits}"
-            )));
-        }
+        disk.count(metadata.len())?;
         if metadata.is_file() {
             let contents = Some(self.used.read(real)?.read(0, u64::MAX)?);
             disk.files.push(InitialFile { path, mode, contents });

@@ -1,10 +1,11 @@
 //! The read-only files of a host: its command's files and mounts, and the shared libraries of the real machine.
 
 mod etc;
+mod image;
 mod initial;
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
@@ -29,10 +30,37 @@ const LIBRARY_DIRECTORIES: [&str; 7] = [
 ];
 /// The directories that the kernel serves. A file may lie in one, but cannot replace it.
 const MOUNTED: [&str; 5] = [DATA_DIR, ETC_DIR, "/tmp", "/var/tmp", "/run"];
+/// The directories that a package expects to find, on a writable root.
+const VARIABLE: [&str; 5] = ["/opt", "/srv", "/var/cache", "/var/lib", "/var/log"];
 /// Real directories whose contents differ between runs.
 const VOLATILE: [&str; 3] = ["/dev", "/proc", "/sys"];
 /// Maximum number of paths whose lookup is remembered.
 const FOUND_MAX: usize = 1 << 16;
+
+/// A writable root.
+#[derive(Clone, Debug, Default)]
+pub struct Root {
+    /// The real directory with its files, in which links lead to its own paths. It replaces the real machine's libraries.
+    pub image: Option<PathBuf>,
+    /// The directories that are on the disk, besides `/data`.
+    pub on_disk: Vec<String>,
+    /// The first working directory, if it is not the usual one.
+    pub directory: Option<String>,
+}
+
+impl Root {
+    /// Returns the directories on the disk that are in no other, and not in `/data`.
+    pub(crate) fn outermost(&self) -> BTreeSet<&String> {
+        let is_inside = |path: &str| {
+            within(path, DATA_DIR).is_some()
+                || self
+                    .on_disk
+                    .iter()
+                    .any(|other| within(path, other).is_some_and(|rest| !rest.is_empty()))
+        };
+        self.on_disk.iter().filter(|path| !is_inside(path)).collect()
+    }
+}
 
 /// What a command brings to its machine, by simulated path.
 #[derive(Default)]
@@ -42,6 +70,7 @@ pub(crate) struct Supplies {
     pub(crate) readable: Vec<PathBuf>,
     pub(crate) libraries: Vec<PathBuf>,
     pub(crate) assertions: Vec<String>,
+    pub(crate) root: Option<Root>,
 }
 
 /// An entry, and its real path if it has one.
@@ -55,6 +84,7 @@ pub(crate) struct View {
     mounts: BTreeMap<String, PathBuf>,
     libraries: Vec<PathBuf>,
     assertions: Vec<String>,
+    pub(crate) root: Option<Root>,
     pub(crate) used: UsedFiles,
     found: RefCell<BTreeMap<String, Option<Found>>>,
 }
@@ -103,7 +133,8 @@ impl View {
         user: u32,
         used: UsedFiles,
     ) -> io::Result<View> {
-        let Supplies { mut files, mut mounts, readable, libraries, assertions } = supplies;
+        let Supplies { mut files, mut mounts, readable, libraries, assertions, root } = supplies;
+        let image = root.as_ref().and_then(|root| root.image.as_deref());
         files.keys().try_for_each(|path| check_place(path, false))?;
         for (path, real) in &mut mounts {
             *real = fs::canonicalize(&real).map_err(|error| unreadable(real, &error))?;
@@ -133,15 +164,28 @@ impl View {
         for (path, text) in
             etc::files(host, user).into_iter().filter(|it| !mounts.contains_key(it.0))
         {
-            files.entry(path.into()).or_insert(text.into());
+            if etc::OF_HOST.contains(&path) || !image.is_some_and(|image| image::has(image, path)) {
+                files.entry(path.into()).or_insert(text.into());
+            }
         }
         // On a virtual machine with this device, AWS-LC seeds from the kernel. Its jitter source would trap for a second.
         files.insert("/dev/sysgenid".into(), Bytes::from_static(&[0; 4]));
         if !assertions.is_empty() {
             files.insert(voidstar::PATH.into(), Bytes::from_static(voidstar::image()));
         }
-        let (etc, files) = files.into_iter().partition(|it| initial::is_in_etc(&it.0, &mounts));
-        Ok(View { files, etc, mounts, libraries, assertions, used, found: RefCell::default() })
+        let (etc, files) = files
+            .into_iter()
+            .partition(|(path, _)| root.is_none() && initial::is_in_etc(path, &mounts));
+        Ok(View {
+            files,
+            etc,
+            mounts,
+            libraries,
+            assertions,
+            root,
+            used,
+            found: RefCell::default(),
+        })
     }
 
     pub(crate) fn provide(&self, path: &str) -> Outcome<Provided> {
@@ -170,14 +214,22 @@ impl View {
     /// Returns the paths whose parents exist for their sake.
     fn paths(&self) -> impl Iterator<Item = &str> {
         let given = self.files.keys().chain(self.mounts.keys()).chain(&self.assertions);
-        given.map(String::as_str).chain(LIBRARY_DIRECTORIES)
+        let of_root = self.root.iter().flat_map(|root| root.on_disk.iter().chain(&root.directory));
+        let usual = LIBRARY_DIRECTORIES.into_iter().filter(|_| self.image().is_none());
+        let variable =
+            VARIABLE.into_iter().filter(|_| self.root.is_some() && self.image().is_none());
+        given.chain(of_root).map(String::as_str).chain(usual).chain(variable)
+    }
+
+    fn image(&self) -> Option<&Path> {
+        self.root.as_ref()?.image.as_deref()
     }
 
     fn find(&self, path: &str) -> Option<Found> {
-        let mut known = self.found.borrow_mut();
-        if let Some(found) = known.get(path) {
+        if let Some(found) = self.found.borrow().get(path) {
             return found.clone();
         }
+        let mut known = self.found.borrow_mut();
         if known.len() == FOUND_MAX {
             known.clear();
         }
@@ -193,6 +245,13 @@ impl View {
             return Some((Provided::File { len, is_executable, modified_s: None }, None));
         }
         let is_parent = || self.paths().any(|it| within(it, path).is_some());
+        if let Some(image) = self.image() {
+            let found = self.mounted(path).or_else(|| image::find(image, path));
+            return found.or_else(|| is_parent().then_some((Provided::Directory, None)));
+        }
+        if path == "/var/run" && self.root.is_some() && !is_parent() {
+            return Some((Provided::Link("/run".to_owned()), None));
+        }
         library(path, &self.libraries)
             .or_else(|| self.mounted(path))
             .or_else(|| library(path, &LIBRARY_DIRECTORIES))

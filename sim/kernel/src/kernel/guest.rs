@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::{Outcome, Sys};
-use crate::outcome::Event;
+use crate::outcome::{Event, Notice};
 use crate::raw::Call;
 
 /// What the kernel needs from the backend of the calling thread, besides its [`Memory`](crate::Memory).
@@ -29,6 +29,9 @@ pub trait Guest {
 
     /// Receives an event at which a fault can aim.
     fn report(&self, sys: &Sys<'_>, event: Event);
+
+    /// Receives what the user should know about a traced process.
+    fn notify(&self, _notice: Notice<'_>) {}
 
     /// Is called before the process sends a signal to itself.
     fn before_raise(&self, _sys: &mut Sys<'_>, _signal: i32) -> Outcome<()> {

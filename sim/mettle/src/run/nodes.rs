@@ -38,6 +38,8 @@ pub(super) struct NodeState {
     pub(super) has_finished: bool,
     /// How long after the start of the traffic it joins (ns), unless it is an initial node.
     joins_after_ns: Option<u64>,
+    /// Whether its first start waits for other roles.
+    pub(super) awaits_roles: bool,
     pub(super) stop: Stopping,
     /// Whether a `buggify!` has returned true in its latest process, as an engine.
     pub(super) is_buggified: bool,
@@ -65,6 +67,7 @@ impl NodeState {
         let late = role.filter(|role| role.joins_later());
         NodeState {
             joins_after_ns: late.map(|role| role.joins_after.as_nanos() as u64),
+            awaits_roles: role.is_some_and(|role| !role.after.is_empty()),
             ..NodeState::default()
         }
     }
@@ -78,7 +81,7 @@ impl NodeState {
         let joins_ns = self
             .joins_after_ns
             .map_or(0, |ns| origin_ns.map_or(u64::MAX, |origin_ns| origin_ns + ns));
-        let is_wanted = self.started_ns.is_none() && self.held_by.is_empty();
+        let is_wanted = self.started_ns.is_none() && self.held_by.is_empty() && !self.awaits_roles;
         if is_wanted {
             self.exit.as_ref().map_or(joins_ns, |(at_ns, _)| at_ns + RESTART_NS)
         } else {

@@ -1,5 +1,7 @@
 //! Applies the readiness test of each role: before the setup, and after the faults are healed.
 
+use std::sync::Arc;
+
 use mettle_checker::display::duration;
 use mettle_scenarios::system::Readiness;
 use mettle_scenarios::time::SECOND;
@@ -8,6 +10,7 @@ use mettle_world::member::Member;
 
 use super::{Run, State};
 use crate::history::quote;
+use crate::role::NodeCommand;
 use crate::rules::{SETUP, violation};
 use crate::system::TIMED_OUT;
 use crate::system_file::{command, on_host};
@@ -39,9 +42,7 @@ impl Run {
 
     /// Waits until the initial nodes are ready, and fails the setup if that takes too long.
     pub(super) async fn await_readiness(&self) {
-        while let Some((member, problem)) =
-            self.first_unready(|member| self.system.joins_later(member)).await
-        {
+        while let Some((member, problem)) = self.advance_start().await {
             let now_ns = self.world.now_ns();
             if self.left_ns(&mut self.state(), 0, self.plan.converge_ns) == 0 {
                 let limit = duration(self.plan.converge_ns);
@@ -60,6 +61,24 @@ impl Run {
         }
         // The commands must succeed again after the faults.
         self.state().nodes.values_mut().for_each(|node| node.readiness.has_answered = false);
+    }
+
+    /// Starts the nodes whose awaited roles are ready. Returns a node that is not ready, and the complaint.
+    async fn advance_start(&self) -> Option<(Member, String)> {
+        let mut obstacle = None;
+        for member in Member::all(self.plan.members) {
+            let awaits_roles = self.state().node(member).awaits_roles;
+            let Some(role) = self.system.role_of(member).filter(|_| awaits_roles) else { continue };
+            let is_exempt =
+                |other| !role.after.iter().any(|name| name == self.system.role_name(other));
+            let unready = self.first_unready(is_exempt).await;
+            self.state().node(member).awaits_roles = unready.is_some();
+            obstacle = obstacle.or(unready);
+        }
+        match obstacle {
+            None => self.first_unready(|member| self.system.joins_later(member)).await,
+            obstacle => obstacle,
+        }
     }
 
     /// Returns a node that fails its test, and the complaint.
@@ -87,8 +106,15 @@ impl Run {
         let program = test.program.as_ref().filter(|_| !has_answered)?;
         let (starts, deadline_ns) =
             (self.state().node(member).starts, self.world.now_ns() + self.plan.traffic.deadline_ns);
-        let result = self.run_helper(TESTER, command(program, host), deadline_ns).await;
-        self.world.kill(TESTER);
+        let test_command = command(program, host);
+        let result = if test.is_on_node {
+            let on_node: NodeCommand = Arc::new(move |_| test_command.clone());
+            self.visit(member, &on_node, self.plan.traffic.deadline_ns).await
+        } else {
+            let result = self.run_helper(TESTER, test_command, deadline_ns).await;
+            self.world.kill(TESTER);
+            result
+        };
         if let Err(reason) = result.unwrap_or_else(|| Err(TIMED_OUT.to_owned())) {
             self.until(self.world.now_ns() + RETRY_NS, |_| false).await;
             return Some(format!("its test {}", quote(&reason)));

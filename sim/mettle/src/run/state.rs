@@ -65,6 +65,8 @@ pub(crate) struct State {
     pub(crate) escapes: Vec<(Host, String)>,
     /// The names of the nodes' background processes that have exited with an error.
     pub(crate) failed_sidecars: BTreeSet<String>,
+    /// The directories outside the disk in which a node has synced a file.
+    pub(crate) synced_in_memory: BTreeSet<String>,
     /// The hosts that run a script or a readiness test, each with how that has ended.
     pub(super) helpers: BTreeMap<Host, Option<String>>,
     /// The programs that run beside the process of a node, by id, each with how it has ended.

@@ -150,12 +150,34 @@ pub(super) fn standalone_grammar() -> Command {
         )
         .subcommand_required(true)
         .arg_required_else_help(true)
+        .subcommand(init().display_order(0))
         .subcommands([run, sweep].map(|it| it.args(&of_system).display_order(0)))
         .subcommands(of_reports)
         .mut_subcommand("save", |it| it.about("Save a report's plan to a small file, for `--plan`"))
         .mut_subcommand("known", |it| {
             it.about("Print a draft of the entry that makes the failure a known one, for `--known`")
         })
+}
+
+fn init() -> Command {
+    Command::new("init")
+        .about("Write a system file, from a Compose file or with a toy server")
+        .args([
+            path(
+                "COMPOSE",
+                "The Compose file [default: the one in this directory, if there is one]",
+            ),
+            option(
+                "model",
+                "MODEL",
+                "Write a client for this model, such as list-append [default: map]",
+            ),
+            option(
+                "language",
+                "LANGUAGE",
+                "Write it in python, go, java, node or rust [default: python]",
+            ),
+        ])
 }
 
 /// Returns the options that change each run.

@@ -27,7 +27,8 @@ use crate::{Action, FileSystem, Role};
 pub(super) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Test, String> {
     let text =
         read_text(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    let file = SystemFile::parse(path, &text, &settings).map_err(|error| error.to_string())?;
+    let file = SystemFile::parse_with_images(path, &text, &settings, mettle_images::open)
+        .map_err(|error| error.to_string())?;
     let (model, promises) = match &file.clients {
         None => (&NO_MODEL as _, Promised::default()),
         Some(clients) => {
@@ -103,7 +104,7 @@ fn for_node(program: Program) -> NodeCommand {
 }
 
 fn role(written: file::Role, actions: &[file::Action]) -> Role {
-    let file::Role { name, nodes, joins_after_ns, program, ready, leader, .. } = written;
+    let file::Role { name, nodes, joins_after_ns, program, ready, leader, after, .. } = written;
     let mut restarts = actions.to_vec();
     restarts.retain(|action| action.place == Place::Restart);
     for restart in &mut restarts {
@@ -120,6 +121,7 @@ fn role(written: file::Role, actions: &[file::Action]) -> Role {
     });
     Role {
         ready: ready.map(Arc::new),
+        after,
         leader,
         ..role.joins_after(Duration::from_nanos(joins_after_ns))
     }

@@ -30,6 +30,18 @@ pub fn mettle_command() -> u8 {
         Err(error) => return explain(&error),
     };
     match &*arguments.verb {
+        "init" => {
+            let request = mettle_init::Request {
+                compose: arguments.get("COMPOSE"),
+                model: arguments.get("model"),
+                language: arguments.get("language"),
+            };
+            return finish(
+                mettle_init::init(&request)
+                    .map(|text| (text, Status::Pass))
+                    .map_err(Problem::Error),
+            );
+        }
         "run" => {
             let seed = arguments.get("seed");
             let runner = of_file(&arguments).and_then(|runner| runner.with_run_options(&arguments));

@@ -106,7 +106,7 @@ fn gdb_opens_the_core_file_of_a_crash_and_of_any_time() {
     let project = crashed("core");
     let commands = ["print rounds", "backtrace", "info threads"];
     let of_crash = gdb(&project, &["program", &format!("{REPORT}/core")], &commands);
-    assert_has(&of_crash, &["SIGSEGV", "$1 = 30", "program.c:11", "libc"]);
+    assert_has(&of_crash, &["SIGSEGV", "$1 = 30", "program.c:11", "LWP 2"]);
     project.prints(&format!("replay {REPORT} --at 105ms --core m1"), 1, &["seed-0/core-m1"]);
     assert_has(
         &gdb(&project, &["program", &format!("{REPORT}/core-m1")], &commands),

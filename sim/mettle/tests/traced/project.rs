@@ -24,6 +24,7 @@ impl Project {
     #[track_caller]
     pub(crate) fn prints(&self, arguments: &str, code: i32, parts: &[&str]) {
         let mut mettle = std::process::Command::new(env!("CARGO_BIN_EXE_mettle"));
+        mettle.env("XDG_CACHE_HOME", self.0.join("cache"));
         let output = mettle.args(arguments.split(' ')).current_dir(&self.0).output().unwrap();
         let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
         assert_eq!(output.status.code(), Some(code), "{text}");

@@ -7,6 +7,7 @@ mod cpu;
 mod debug;
 mod entropy;
 mod fork;
+mod load;
 mod location;
 mod memory;
 mod shortcut;

@@ -11,10 +11,11 @@ use super::breakpoint::Breakpoints;
 use super::counting::CountingLoops;
 use super::cpu::{BASE_FEATURES, Cpu};
 use super::entropy::Replaced;
+use super::load::Layout;
 use super::signal::ThreadSignals;
 use super::{ADDRESS_END, Guest, TICK, Thread, ThreadId, Threads};
 use crate::error::{Error, Result};
-use crate::program::Program;
+use crate::program::{DAMAGED, Program};
 use crate::raw::traps::ARCH_SET_CPUID;
 use crate::raw::vdso::{self, SharedPage};
 use crate::raw::{PAGE, STACK_LEN};
@@ -54,8 +55,22 @@ impl Guest {
         replace_vdso(&mut tracee, registers.rip & !7)?;
         let support = configure(&mut tracee, program)?;
         let mut random = ChaCha8Rng::seed_from_u64(program.seed);
+        let own = program.loader.as_ref().map(|_| {
+            let file = program.open(&program.path)?;
+            Layout::read(&file).map(|layout| (file, layout)).ok_or_else(|| program.error(DAMAGED))
+        });
+        let own = own.transpose()?;
+        let mut replaced = Vec::new();
+        if let Some((_, layout)) = &own {
+            // Linux has described the loader as the program.
+            let loader = tracee.mappings()?.into_iter().find(|mapping| {
+                mapping.name.starts_with('/') && !vdso::RESERVED.contains(&mapping.range.start)
+            });
+            replaced.extend(layout.auxiliary_entries());
+            replaced.extend(loader.map(|loader| [libc::AT_BASE, loader.range.start]));
+        }
         let auxiliary_vector =
-            rewrite_auxiliary_vector(&tracee, registers.rsp, program.user, &mut random)?;
+            rewrite_auxiliary_vector(&tracee, registers.rsp, program.user, &replaced, &mut random)?;
         let main =
             Thread { registers, vectors: vectors.clone(), signals: ThreadSignals::default() };
         let mut guest = Guest {
@@ -84,6 +99,9 @@ impl Guest {
                     guest.trap_entropy(mapping.range)?;
                 }
             }
+        }
+        if let Some((file, layout)) = &own {
+            guest.map_program(file, layout)?;
         }
         Ok(guest)
     }
@@ -155,6 +173,7 @@ fn rewrite_auxiliary_vector(
     tracee: &Tracee,
     stack: u64,
     user: u32,
+    replaced: &[[u64; 2]],
     random: &mut ChaCha8Rng,
 ) -> Result<Vec<[u64; 2]>> {
     // The stack holds the number of arguments, then the arguments and the environment, each ending with a null.
@@ -182,6 +201,7 @@ fn rewrite_auxiliary_vector(
             | libc::AT_EXECFN => [key, value],
             _ => [libc::AT_IGNORE, 0],
         };
+        let entry = replaced.iter().copied().find(|other| other[0] == key).unwrap_or(entry);
         tracee.write_words(at, entry)?;
         entries.push(entry);
         at += 16;

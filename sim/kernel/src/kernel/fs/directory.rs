@@ -4,7 +4,7 @@ use libc::{RENAME_EXCHANGE, RENAME_NOREPLACE};
 use mettle_world::disk::{Completion, FileId, Listed, Name, NewFile};
 
 use super::metadata::{identity, inode_number, with_special_kind};
-use super::mount::Node;
+use super::mount::{Node, UPPER};
 use super::path::{At, Place, Resolved};
 use crate::kernel::descriptor::ObjectId;
 use crate::kernel::{Outcome, Sys, errno, escape};
@@ -42,9 +42,10 @@ impl Sys<'_> {
         created
     }
 
-    /// Resolves a path whose entry is to be replaced or removed.
-    fn old_name(&mut self, at: At) -> Outcome<Resolved> {
-        let resolved = self.resolve(at, &|_| false)?;
+    /// Resolves a path whose entry is to be replaced or removed. A provided directory with entries gives `if_full`.
+    fn old_name(&mut self, at: At, if_full: i32) -> Outcome<Resolved> {
+        let mut resolved = self.resolve(at, &|_| false)?;
+        self.copy_up_entry(&mut resolved, if_full)?;
         if let Some(Place::Outside(path)) = &resolved.found
             && resolved.last != b".."
         {
@@ -61,7 +62,8 @@ impl Sys<'_> {
         self.vacancy(resolved, is_directory)
     }
 
-    fn vacancy(&mut self, resolved: Resolved, is_directory: bool) -> Outcome<(usize, Name)> {
+    fn vacancy(&mut self, mut resolved: Resolved, is_directory: bool) -> Outcome<(usize, Name)> {
+        self.copy_up_parent(&mut resolved)?;
         match (&resolved.found, resolved.entry()) {
             (Some(place @ Place::Outside(path)), _) if self.stat(place).is_err() => {
                 self.refuse_change(path)
@@ -121,8 +123,11 @@ impl Sys<'_> {
             libc::AT_SYMLINK_FOLLOW => 0,
             _ => return errno(libc::EINVAL),
         };
-        let source = self.find(from, flags & libc::AT_EMPTY_PATH | follow)?;
+        let mut source = self.find(from, flags & libc::AT_EMPTY_PATH | follow)?;
         let (mount, name) = self.new_name(to, false)?;
+        if mount == UPPER && matches!(source, Place::Outside(_)) {
+            source = Place::Inside(self.changeable(&source)?);
+        }
         let Some(node) = source.node().filter(|node| node.mount == mount) else {
             return errno(libc::EXDEV);
         };
@@ -138,7 +143,9 @@ impl Sys<'_> {
         if flags & !libc::AT_REMOVEDIR != 0 {
             return errno(libc::EINVAL);
         }
-        let (resolved, is_directory) = (self.old_name(at)?, flags != 0);
+        let is_directory = flags != 0;
+        let resolved =
+            self.old_name(at, if is_directory { libc::ENOTEMPTY } else { libc::EISDIR })?;
         match (resolved.entry(), &*resolved.last) {
             (None, _) if !is_directory => errno(libc::EISDIR),
             (None, b".") => errno(libc::EINVAL),
@@ -165,8 +172,11 @@ impl Sys<'_> {
             }
             _ => return errno(libc::EINVAL),
         }
-        let (from, to, exchanges) =
-            (self.old_name(from)?, self.old_name(to)?, flags == RENAME_EXCHANGE);
+        let (from, to, exchanges) = (
+            self.old_name(from, libc::EXDEV)?,
+            self.old_name(to, libc::ENOTEMPTY)?,
+            flags == RENAME_EXCHANGE,
+        );
         let Some((mount, old)) = from.entry() else { return errno(libc::EBUSY) };
         let Some((new_mount, new)) = to.entry() else {
             return errno(if flags == RENAME_NOREPLACE { libc::EEXIST } else { libc::EBUSY });

@@ -21,6 +21,8 @@ const LIST_MAX: usize = 768 << 10;
 pub struct Executable {
     /// A real file with its contents.
     pub file: Arc<File>,
+    /// The same for its dynamic loader, if the root has its own.
+    pub loader: Option<Arc<File>>,
     /// Its simulated path, without links.
     pub path: String,
     pub args: Vec<Vec<u8>>,
@@ -57,6 +59,19 @@ fn interpreter(head: &[u8]) -> Option<Vec<Vec<u8>>> {
         Some(text[start..=text.iter().rposition(|it| !is_blank(it))?].to_vec())
     };
     Some(trimmed(line)?.splitn(2, is_blank).filter_map(trimmed).collect())
+}
+
+/// Returns the path of the dynamic loader that a 64-bit ELF program names.
+fn loader_path(program: &Contents) -> Option<Vec<u8>> {
+    const HEADER_BYTES: u64 = 56;
+    let word = |at: u64| Some(u64::from_le_bytes(*program.read(at, 8).ok()?.first_chunk()?));
+    let start = word(32)?;
+    let count = word(56)? & 0xffff;
+    let mut headers = (0..count).map(|index| start.saturating_add(index * HEADER_BYTES));
+    let header =
+        headers.find(|header| word(*header).is_some_and(|kind| kind as u32 == libc::PT_INTERP))?;
+    let path = program.read(word(header + 8)?, libc::PATH_MAX as u64).ok()?;
+    path.split(|byte| *byte == 0).next().map(<[u8]>::to_vec)
 }
 
 impl Sys<'_> {
@@ -102,9 +117,10 @@ impl Sys<'_> {
             let head = contents.read(0, HEAD_BYTES)?;
             if head.starts_with(b"\x7fELF") {
                 let path = self.absolute(&place).unwrap_or(path);
+                let loader = self.own_loader(&contents)?;
                 let (file, path) =
                     (self.real_copy(contents)?, String::from_utf8_lossy(&path).into());
-                return Ok(Executable { file, path, args, env });
+                return Ok(Executable { file, loader, path, args, env });
             }
             let Some(words) = interpreter(&head) else { return errno(libc::ENOEXEC) };
             args[0] = std::mem::replace(&mut path, words[0].clone());
@@ -112,6 +128,14 @@ impl Sys<'_> {
             place = self.resolve_text(libc::AT_FDCWD, &path, &|_| true)?.existing()?;
         }
         errno(libc::ELOOP)
+    }
+
+    fn own_loader(&mut self, program: &Contents) -> Outcome<Option<Arc<File>>> {
+        let has_own = self.overlay().is_some_and(|overlay| overlay.root.has_own_loader);
+        let Some(path) = has_own.then(|| loader_path(program)).flatten() else { return Ok(None) };
+        let place = self.resolve_text(libc::AT_FDCWD, &path, &|_| true)?.existing()?;
+        let contents = self.program_contents(&place)?;
+        self.real_copy(contents).map(Some)
     }
 
     fn program_contents(&mut self, place: &Place) -> Outcome<Contents> {

@@ -35,7 +35,7 @@ impl Sys<'_> {
         } else {
             return Ok(());
         };
-        let point = &self.layout().points[mount];
+        let point = self.layout().points.get(mount).map_or("its root", String::as_str);
         escape(format!("it has {excess} in {point} within a simulated second, which is the limit"))
     }
 }

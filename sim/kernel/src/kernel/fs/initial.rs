@@ -10,6 +10,7 @@ use crate::kernel::{Outcome, Sys, now_ns};
 pub struct InitialFile {
     /// Its path within the disk. Missing parents are created.
     pub path: String,
+    /// With `S_IFLNK`, it is a link to its contents.
     pub mode: u32,
     /// `None` for a directory.
     pub contents: Option<Bytes>,
@@ -17,7 +18,7 @@ pub struct InitialFile {
 
 fn add(volume: &mut Volume, caller: Caller, file: InitialFile) -> std::io::Result<()> {
     let (parents, last) = file.path.rsplit_once('/').unwrap_or(("", &file.path));
-    let mut find = |parent, name: &str, new, mode| {
+    let mut find = |parent, name: &str, new: NewFile<'_>, mode| {
         let name = Name::new(parent, name.as_bytes());
         volume.lookup(&name).map_or_else(|| volume.create_at(caller, name, new, mode).result, Ok)
     };
@@ -27,6 +28,9 @@ fn add(volume: &mut Volume, caller: Caller, file: InitialFile) -> std::io::Resul
     let Some(bytes) = file.contents else {
         return find(parent, last, NewFile::Directory, file.mode).map(drop);
     };
+    if file.mode & libc::S_IFMT == libc::S_IFLNK {
+        return find(parent, last, NewFile::Symlink(&bytes), 0o777).map(drop);
+    }
     let id = find(parent, last, NewFile::Regular, file.mode)?;
     volume.set_len(caller, id, 0).result?;
     if bytes.is_empty() { Ok(()) } else { volume.write(caller, id, 0, bytes).result.map(drop) }

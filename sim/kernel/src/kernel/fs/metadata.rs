@@ -42,6 +42,11 @@ fn seconds_and_nanoseconds(ns: i128) -> (i64, i64) {
 
 impl Sys<'_> {
     pub(super) fn stat(&mut self, place: &Place) -> Outcome<Metadata> {
+        if let Place::Outside(path) = place
+            && let Some(twin) = self.twin(path).filter(|_| !path.is_empty())
+        {
+            return self.stat(&Place::Inside(twin));
+        }
         let mut metadata = Metadata::default();
         (metadata.kind, metadata.access.mode, metadata.len) = match place {
             Place::Inside(node) => {
@@ -146,8 +151,9 @@ impl Sys<'_> {
         if mode & libc::X_OK != 0 && kind != libc::S_IFDIR && access.mode & 0o111 == 0 {
             return errno(libc::EACCES);
         }
-        let is_read_only =
-            matches!(place, Place::Outside(_)) && kind != libc::S_IFCHR && self.is_isolated();
+        let is_read_only = matches!(&place, Place::Outside(path) if !self.is_overlaid(path))
+            && kind != libc::S_IFCHR
+            && self.is_isolated();
         if mode & libc::W_OK != 0 && is_read_only { errno(libc::EROFS) } else { Ok(0) }
     }
 

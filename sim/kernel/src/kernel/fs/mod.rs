@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `mount`, `path` | the file systems of a host, and path resolution |
 //! | `outside`, `generated` | the read-only files around those, and among them `/proc`, `/sys` and `/dev` |
+//! | `overlay` | changes to those files, where the root is writable |
 //! | `initial`, `executable` | the first files of a disk, and the programs that `exec` finds |
 //! | `open`, `directory`, `metadata` | open files, names, and `stat` |
 //! | `file`, `growth`, `resize`, `copy`, `mapping`, `mirror` | the contents of files |
@@ -30,6 +31,7 @@ mod mirror;
 mod mount;
 mod open;
 mod outside;
+mod overlay;
 mod path;
 mod resize;
 mod sync;
@@ -47,6 +49,7 @@ pub(super) use mapping::real;
 pub use mount::{DATA_DIR, ETC_DIR};
 pub(super) use mount::{Mounts, Node};
 pub(super) use open::File;
+pub use overlay::Root;
 
 /// The same on all architectures, but `libc` does not have it for each.
 const SYS_FCHMODAT2: libc::c_long = 452;
@@ -75,6 +78,8 @@ pub(super) struct HostFiles {
     /// The number of renames, which pairs the two events of each.
     renames: u32,
     growth: growth::Growth,
+    /// `None` if the root is read-only.
+    overlay: Option<Box<overlay::Overlay>>,
     mirrors: BTreeMap<Node, mapping::MappedFile>,
 }
 

@@ -19,6 +19,8 @@ pub const DATA_DIR: &str = disk::MOUNT_POINT;
 pub const ETC_DIR: &str = "/etc";
 /// The number of the disk among the mounts. The others are in memory.
 pub(super) const DISK: usize = 0;
+/// That of the changes to a writable root.
+pub(super) const UPPER: usize = 63;
 /// The capacity of every file system, unless a fault lowers it.
 pub(super) const CAPACITY_BYTES: u64 = 1 << 40;
 
@@ -158,6 +160,10 @@ impl Kernel {
             volume.kill(now_ns());
             *incarnation = volume.boot(now_ns());
         }
+    }
+
+    pub(super) fn clear_memory_volume(&mut self, host: Host, mount: usize) {
+        self.mounts.memory.remove(&(host, mount));
     }
 
     pub(in crate::kernel) fn clear_temporary_files(&mut self, host: Host) {

@@ -130,15 +130,19 @@ impl Sys<'_> {
         }
         self.check_descriptor_limit()?;
         let follows = !has(O_NOFOLLOW) && !has(O_CREAT | O_EXCL);
-        let resolved =
+        let mut resolved =
             self.resolve(at, &|has_slash| if has_slash { !has(O_CREAT) } else { follows })?;
         if has(O_CREAT) {
+            self.copy_up_parent(&mut resolved)?;
             match (resolved.entry(), &resolved.found) {
                 (Some(_), _) if resolved.has_slash => return errno(libc::EISDIR),
                 (Some((mount, name)), None) => {
                     return self.create(mount, name, NewFile::Regular, flags, mode);
                 }
                 (_, Some(Place::Inside(_))) if has(O_EXCL) => return errno(libc::EEXIST),
+                (_, Some(_)) if has(O_EXCL) && self.overlay().is_some() => {
+                    return errno(libc::EEXIST);
+                }
                 (None, None) => return self.changeable(&resolved.parent).and(errno(libc::ENOENT)),
                 _ => {}
             }
@@ -152,10 +156,19 @@ impl Sys<'_> {
             };
         }
         let (place, writes) = (resolved.existing()?, flags & (O_ACCMODE | O_CREAT | O_TRUNC) != 0);
-        if let Place::Outside(path) = &place {
+        if let Place::Outside(path) = &place
+            && !(writes && self.is_overlaid(path))
+        {
             return self.open_outside(path, flags, writes);
         }
-        let node @ Node { mount, file } = self.changeable(&place)?;
+        let node = self.changeable(&place)?;
+        self.open_inside(node, flags, writes, mode)
+    }
+
+    fn open_inside(&mut self, node: Node, flags: i32, writes: bool, mode: Arg) -> Outcome {
+        let Node { mount, file } = node;
+        let place = Place::Inside(node);
+        let has = |flag| flags & flag == flag;
         let kind = if file.is_directory() { libc::S_IFDIR } else { self.stat(&place)?.kind };
         match kind {
             libc::S_IFDIR if has(O_TMPFILE) => {

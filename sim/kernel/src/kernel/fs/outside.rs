@@ -1,4 +1,4 @@
-//! The paths outside a host's file systems. Nothing there can be changed.
+//! The paths outside a host's file systems. Only an overlay can change them.
 
 use std::collections::BTreeSet;
 
@@ -86,6 +86,7 @@ impl Sys<'_> {
         let mut names: BTreeSet<String> = fixed.map(str::to_owned).collect();
         names.extend(self.guest.list(path)?);
         names.extend(self.list_processes(path));
+        self.list_changes(path, &mut names);
         Ok(names)
     }
 

@@ -2,7 +2,7 @@
 
 use mettle_world::disk::{FileId, Name};
 
-use super::mount::{DATA_DIR, DISK, Node};
+use super::mount::{DATA_DIR, DISK, ETC_DIR, Node, UPPER};
 use super::outside::Outside;
 use crate::kernel::descriptor::Kind;
 use crate::kernel::guest::Provided;
@@ -118,11 +118,16 @@ impl Sys<'_> {
     /// Returns the root of the mount at `path`, or else the path itself.
     fn enter_mount(&self, path: String) -> Outcome<Place> {
         match self.layout().points.iter().position(|point| *point == path) {
+            Some(DISK) if self.host().member().is_none() && self.overlay().is_some() => {
+                Ok(Place::Outside(path))
+            }
             Some(DISK) if self.host().member().is_none() => {
                 escape(format!("a client has no disk at {DATA_DIR}: use a path in /tmp"))
             }
-            Some(mount) => Ok(Place::Inside(Node { mount, file: FileId::ROOT })),
-            None => Ok(Place::Outside(path)),
+            Some(mount) if path != ETC_DIR || self.overlay().is_none() => {
+                Ok(Place::Inside(Node { mount, file: FileId::ROOT }))
+            }
+            _ => Ok(Place::Outside(path)),
         }
     }
 
@@ -147,7 +152,12 @@ impl Sys<'_> {
             {
                 format!("{}/{}", self.layout().points[mount], text())
             }
-            (&Place::Inside(Node { mount, file }), _) => {
+            (&Place::Inside(node @ Node { mount, file }), _) => {
+                if name == b".."
+                    && let Some(parent) = self.provided_parent(node)
+                {
+                    return self.enter_mount(parent).map(Some);
+                }
                 let found = self.volume(mount, |volume, _| {
                     if name == b".." {
                         volume.parent(file)
@@ -158,7 +168,10 @@ impl Sys<'_> {
                 return Ok(found.map(|file| Place::Inside(Node { mount, file })));
             }
         };
-        self.enter_mount(path).map(Some)
+        if let Some(node) = self.covering(&path) {
+            return Ok(Some(Place::Inside(node)));
+        }
+        if self.is_hidden(&path) { Ok(None) } else { self.enter_mount(path).map(Some) }
     }
 
     /// Returns whether something outside the mounts covers this name in the root of one.
@@ -252,13 +265,18 @@ impl Sys<'_> {
     pub(super) fn changeable(&mut self, place: &Place) -> Outcome<Node> {
         match place {
             Place::Inside(node) => Ok(*node),
+            Place::Outside(path) if self.is_overlaid(path) => self.copy_up(path),
             Place::Outside(path) => self.refuse_change(path),
             Place::Anonymous(_) => escape("this is simulated only for files and directories"),
         }
     }
 
     pub(super) fn absolute(&mut self, place: &Place) -> Outcome<Vec<u8>> {
+        if let Some(path) = place.node().and_then(|node| self.path_in_root(node)) {
+            return Ok(path.into());
+        }
         match place {
+            Place::Inside(Node { mount: UPPER, .. }) | Place::Anonymous(_) => errno(libc::ENOENT),
             Place::Outside(path) => Ok(if path.is_empty() { "/" } else { path }.into()),
             &Place::Inside(Node { mount, file: FileId::ROOT }) => {
                 Ok(self.layout().points[mount].clone().into())
@@ -269,7 +287,6 @@ impl Sys<'_> {
                     None => errno(libc::ENOENT),
                 }
             }
-            Place::Anonymous(_) => errno(libc::ENOENT),
         }
     }
 
@@ -322,6 +339,13 @@ impl Sys<'_> {
         }
         buffer.write_bytes(&path)?;
         Ok(path.len())
+    }
+
+    /// Sets the working directory of a process that has yet to run.
+    pub fn start_in(&mut self, directory: &str) -> Outcome {
+        let place =
+            self.resolve_text(libc::AT_FDCWD, directory.as_bytes(), &|_| true)?.existing()?;
+        self.chdir(place)
     }
 
     pub(super) fn chdir(&mut self, place: Place) -> Outcome {

@@ -5,11 +5,11 @@ use std::ops::Range;
 use mettle_world::disk::Completion;
 
 use super::file::LEN_MAX;
-use super::mount::{DISK, Node};
+use super::mount::{DISK, Node, UPPER};
 use super::path::Place;
 use crate::kernel::descriptor::{Kind, ObjectId};
 use crate::kernel::{Kernel, Outcome, Sys, errno};
-use crate::outcome::Event;
+use crate::outcome::{Event, Notice};
 
 impl Sys<'_> {
     pub(super) fn fsync(&mut self, fd: i32) -> Outcome {
@@ -28,6 +28,12 @@ impl Sys<'_> {
         range: Option<Range<u64>>,
         through: Option<ObjectId>,
     ) -> Outcome {
+        if node.mount == UPPER
+            && !node.file.is_directory()
+            && let Some(path) = self.path_in_root(node)
+        {
+            self.guest.notify(Notice::SyncedInMemory(&path));
+        }
         if node.mount != DISK {
             return Ok(0);
         }

@@ -17,7 +17,7 @@ use mettle_world::host::Host;
 use super::agenda::{self, Due};
 use super::messages::Inbox;
 use crate::backend::{DELAYS, LOOPS, READABLE, busy, inspect, lock, locked, output, threads};
-use crate::command::{Command, Server};
+use crate::command::{Command, Server, WritableRoot};
 use crate::outcome::{Escape, Exit};
 use crate::raw::{self, message};
 use crate::stack::ThreadStack;
@@ -121,6 +121,9 @@ fn convert(mut given: Command, host: Host, is_isolated: bool) -> io::Result<mett
             return Err(io::Error::other(format!("{name:?} cannot name an environment variable")));
         }
         command = command.env(name, value);
+    }
+    if let Some(WritableRoot { image, on_disk, directory }) = given.root {
+        command = command.root(mettle_exec::Root { image, on_disk, directory });
     }
     for (path, contents) in given.files {
         command = command.file(&path, contents);
