@@ -28,8 +28,8 @@ fn parse(path: &Path, variables: &mut Variables) -> Result<Map<String, Value>, S
     // YAML 1.2, which Compose follows, has only `true` and `false`.
     let options = serde_saphyr::options! { strict_booleans: true };
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-    let mut document: Value =
-        serde_saphyr::from_str_with_options(&text, options).map_err(|error| error.render_with_formatter(&serde_saphyr::UserMessageFormatter))?;
+    let mut document: Value = serde_saphyr::from_str_with_options(&text, options)
+        .map_err(|error| error.render_with_formatter(&serde_saphyr::UserMessageFormatter))?;
     variables.fill(&mut document)?;
     match document {
         Value::Object(fields) => Ok(fields),

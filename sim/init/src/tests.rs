@@ -56,7 +56,7 @@ const FILES: [&str; 7] = [
 
 #[test]
 fn services_become_roles_and_all_else_is_named() {
-    expect![[r##"
+    expect![[r#"
         # Ignored: the volume /var/run/docker.sock:/run/docker.sock of primary, because it belongs to the real machine
         # Ignored: the command serial_driver_flush.sh of tests, which must not run with an earlier one
         # Ignored: the service tools, which does not start by default
@@ -123,7 +123,7 @@ fn services_become_roles_and_all_else_is_named() {
 
         mkdir -p images
         docker pull --platform linux/amd64 redis:7 && docker save -o images/redis-7.tar redis:7
-        docker compose build && docker save -o images/shop-tests.tar shop-tests"##]].assert_eq(&translate("cluster", CLUSTER, &FILES).unwrap());
+        docker compose build && docker save -o images/shop-tests.tar shop-tests"#]].assert_eq(&translate("cluster", CLUSTER, &FILES).unwrap());
 }
 
 #[test]
