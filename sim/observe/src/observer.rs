@@ -377,6 +377,10 @@ impl Hook for Observer {
         state.spares.state_parts(parts);
     }
 
+    fn state_keys(&self, keys: hook::KeyDigests) {
+        self.state().rules.state_keys(keys);
+    }
+
     fn storage(&self, event: &hook::StorageEvent<'_>) {
         if recovery::is_in_copy() {
             recovery::on_copy_event(event);

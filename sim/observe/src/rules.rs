@@ -83,12 +83,19 @@ impl Rules {
         self.check(now_ns, member, Event::Fact(fact), media);
         if matches!(fact, Fact::Digested { .. }) {
             self.history.state_parts.clear();
+            self.history.state_keys = None;
         }
     }
 
     /// Stores the checksum of each part of a member's state, so that a digest mismatch can name the differing parts.
     pub fn state_parts(&mut self, parts: &[(&'static str, u32)]) {
         parts.clone_into(&mut self.history.state_parts);
+    }
+
+    /// Stores the keys of that state, so that a mismatch can name one.
+    #[doc(hidden)]
+    pub fn state_keys(&mut self, keys: mettle_platform::hook::KeyDigests) {
+        self.history.state_keys = Some(keys);
     }
 
     /// Checks a Raft event that `member` reports at `now_ns`.

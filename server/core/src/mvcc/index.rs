@@ -8,6 +8,8 @@ mod entry;
 mod node_items;
 mod tree;
 
+use std::collections::BTreeMap;
+
 use crate::command::KeyRange;
 
 use super::record::Revision;
@@ -146,6 +148,16 @@ impl Index {
     /// Returns an order-independent digest of all changes in the index.
     pub(crate) fn digest(&self) -> u64 {
         self.digest
+    }
+
+    /// Returns each key, with a digest of its changes.
+    pub(crate) fn key_digests(&self) -> BTreeMap<Vec<u8>, u64> {
+        let digest =
+            |changes: &KeyChanges| changes.iter().map(IndexEntry::share).fold(0, u64::wrapping_add);
+        let mut walk = self.keys.walk(&[], None);
+        std::iter::from_fn(|| walk.next_with_key())
+            .map(|(key, changes)| (key.to_vec(), digest(changes)))
+            .collect()
     }
 
     /// Prunes the changes that compaction at `revision` makes unreachable, and returns their revisions in order. Visits

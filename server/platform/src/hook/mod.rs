@@ -4,6 +4,7 @@
 //! and a planted bug is always disabled (it is only compiled with `cfg(planted)`).
 
 mod faults;
+mod key_digests;
 mod raft_events;
 mod status;
 mod storage_events;
@@ -12,6 +13,8 @@ mod tables;
 use std::sync::OnceLock;
 
 pub use faults::{ALTERED_ID, StatePart, alteration, held, stallable, threshold};
+#[doc(hidden)]
+pub use key_digests::{KeyDigests, state_keys};
 pub use raft_events::{MessageKind, MessageSummary, RaftEvent, RaftState, talk};
 pub use status::{Follower, MemberStatus, TracedMessage, is_watched, said, stands};
 pub use storage_events::{StorageEvent, storage, true_time_ns};
@@ -63,6 +66,9 @@ pub trait Hook: Send + Sync {
     fn stands(&self, _standing: MemberStatus) {}
     /// Records the name and checksum of each part of the state that the next [`Fact::Digested`] covers.
     fn state_parts(&self, _parts: &[(&'static str, u32)]) {}
+    /// Records the keys of that state.
+    #[doc(hidden)]
+    fn state_keys(&self, _keys: KeyDigests) {}
 
     /// Records a storage event of the member.
     fn storage(&self, _event: &StorageEvent<'_>) {}

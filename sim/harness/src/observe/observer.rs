@@ -8,7 +8,7 @@ use mettle_observe::observer;
 use mettle_observe::wal::LogReader;
 use mettle_platform::BoxFuture;
 use mettle_platform::hook::{
-    Fact, Hook, MemberStatus, RaftEvent, StatePart, StorageEvent, TracedMessage,
+    Fact, Hook, KeyDigests, MemberStatus, RaftEvent, StatePart, StorageEvent, TracedMessage,
 };
 use mettle_reports::timeline::Message;
 use mettle_scenarios::Plan;
@@ -109,6 +109,10 @@ impl Hook for Observer {
 
     fn state_parts(&self, parts: &[(&'static str, u32)]) {
         Hook::state_parts(&self.0, parts);
+    }
+
+    fn state_keys(&self, keys: KeyDigests) {
+        Hook::state_keys(&self.0, keys);
     }
 
     fn storage(&self, event: &StorageEvent<'_>) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mettle_platform::hook::Fact;
+use mettle_platform::hook::{Fact, KeyDigests};
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
@@ -10,9 +10,30 @@ use crate::check::{Check, Context, Event, register};
 use crate::status::history::StateParts;
 use crate::violation::{MaybeViolation, report_if};
 
-/// The first digest after each entry, its reporter, and its parts.
+/// The number of recent states whose keys are kept. Each pins a few kilobytes of the member's index.
+const KEPT_STATES: usize = 2_000;
+/// The longest part of a key that a message shows.
+const KEY_BYTES_SHOWN: usize = 60;
+
 #[derive(Debug, Default)]
-struct Digests(BTreeMap<u64, (u32, Member, StateParts)>);
+struct Digests {
+    /// The first digest after each entry, its reporter, and its parts.
+    first: BTreeMap<u64, (u32, Member, StateParts)>,
+    /// The keys of the latest of those states.
+    keys: BTreeMap<u64, KeyDigests>,
+}
+
+/// Names the first key that one state lacks, or has with other revisions.
+fn differing_key(one: &KeyDigests, other: &KeyDigests) -> Option<String> {
+    let (one, other) = (one.0(), other.0());
+    let key =
+        one.keys().chain(other.keys()).filter(|key| one.get(*key) != other.get(*key)).min()?;
+    let more = if key.len() > KEY_BYTES_SHOWN { "…" } else { "" };
+    Some(format!(
+        "; the first key that differs is {}{more}",
+        key[..key.len().min(KEY_BYTES_SHOWN)].escape_ascii()
+    ))
+}
 
 register!(Digests, Epoch, rank = 100);
 
@@ -21,8 +42,15 @@ impl Check for Digests {
         let Event::Fact(Fact::Digested { index, digest }) = event else { return None };
         let (member, parts) = (at.member, &at.history.state_parts);
         at.cases.add(checks::STATES_EQUAL, true);
+        let keys = at.history.state_keys.as_ref();
+        if !self.first.contains_key(&index) {
+            self.keys.extend(keys.map(|keys| (index, keys.clone())));
+            if self.keys.len() > KEPT_STATES {
+                self.keys.pop_first();
+            }
+        }
         let (first_digest, first, first_parts) =
-            self.0.entry(index).or_insert_with(|| (digest, member, parts.clone()));
+            self.first.entry(index).or_insert_with(|| (digest, member, parts.clone()));
         report_if(*first_digest != digest, checks::STATES_EQUAL, || {
             let states = if *first == member {
                 format!(
@@ -34,7 +62,9 @@ impl Check for Digests {
             let differing = parts.iter().filter(|part| !first_parts.contains(part));
             let names: Vec<&str> = differing.map(|(name, _)| *name).collect();
             let which = if names.is_empty() { "" } else { "; they differ in: " };
-            format!("{states}{which}{}", names.join(", "))
+            let key =
+                self.keys.get(&index).zip(keys).and_then(|(one, other)| differing_key(one, other));
+            format!("{states}{which}{}{}", names.join(", "), key.unwrap_or_default())
         })
     }
 }

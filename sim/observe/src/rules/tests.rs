@@ -97,6 +97,20 @@ fn states_that_differ_name_the_part() {
 }
 
 #[test]
+fn states_that_differ_name_the_first_key() {
+    let mut rules = Rules::default();
+    for (member, digest) in [(M1, 1), (M2, 2)] {
+        let keys = move || {
+            [(b"a".to_vec(), 0), (b"b\n".to_vec(), digest.into()), (b"c".to_vec(), digest.into())]
+                .into()
+        };
+        rules.state_keys(mettle_platform::hook::KeyDigests(std::sync::Arc::new(keys)));
+        rules.hear(0, member, Fact::Digested { index: 7, digest }, &Disks::default());
+    }
+    assert!(rules.take().1[0].reason.ends_with("; the first key that differs is b\\n"));
+}
+
+#[test]
 fn hashes_differ() {
     let facts = [
         (1, Fact::Hashed { revision: 64, compact_revision: 7, hash: 1 }),

@@ -47,6 +47,7 @@ pub(crate) struct History {
     pub(crate) committed_by: BTreeMap<Member, u64>,
     /// The parts of a member's state, held until the member has reported the digest of the whole state.
     pub(crate) state_parts: StateParts,
+    pub(crate) state_keys: Option<mettle_platform::hook::KeyDigests>,
     pub(crate) leaders: Vec<Leadership>,
     pub(crate) candidacies: Vec<Candidacy>,
     /// The current leaders, each with its term and the time of its election (ns).

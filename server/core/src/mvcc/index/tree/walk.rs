@@ -29,6 +29,12 @@ pub(in crate::mvcc::index) struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
+    /// Like `next`, but also returns the key.
+    pub(in crate::mvcc::index) fn next_with_key(&mut self) -> Option<(&'a [u8], &'a KeyChanges)> {
+        let changes = self.next()?;
+        self.leaf.map(|(keys, next)| (keys.key(next - 1), changes))
+    }
+
     /// Descends to the leaf that covers `from`, or to the leftmost leaf.
     fn enter(&mut self, mut node: &'a Node, from: Option<&[u8]>) {
         loop {
