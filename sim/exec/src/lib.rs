@@ -12,6 +12,7 @@
 mod breakpoints;
 mod channel;
 mod command;
+mod failure;
 mod files;
 mod freeze;
 mod guest;

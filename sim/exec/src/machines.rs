@@ -14,6 +14,7 @@ use mettle_world::stream::Streams;
 use mettle_world::trace::Trace;
 
 use crate::command::Command;
+use crate::failure;
 use crate::files::{RealFile, UsedFiles};
 use crate::guest::{Callbacks, Traced};
 use crate::process::{Process, timer};
@@ -134,7 +135,7 @@ impl Machines {
 
 fn prepare_files(sys: &mut Sys, view: &View) -> io::Result<()> {
     let failed = |failure| {
-        io::Error::other(format!("cannot write the initial files: {}", start::describe(failure)))
+        io::Error::other(format!("cannot write the initial files: {}", failure::describe(failure)))
     };
     sys.install_etc(view.initial_etc()).map_err(failed)?;
     if sys.has_blank_disk() {

@@ -10,6 +10,7 @@ use std::path::Path;
 use mettle_kernel::{Call, Contents, Event, Executable, Failure, Outcome, Provided, Sink, Sys};
 use mettle_ptrace::{Error, Guest, Program};
 
+use crate::failure::describe;
 use crate::view::View;
 
 /// Serves the kernel before a host has a guest. Nothing waits, maps or prints by then.
@@ -71,14 +72,6 @@ pub(crate) fn load(
     program.args = executable.args.iter().cloned().map(OsString::from_vec).collect();
     (program.env, program.seed, program.user) = (variables.collect(), seed, user);
     spawn(&program, view)
-}
-
-pub(crate) fn describe(failure: Failure) -> String {
-    match failure {
-        Failure::Errno(code) => io::Error::from_raw_os_error(code).to_string(),
-        Failure::Escape(reason) => reason,
-        _ => "unknown kind of failure".to_owned(),
-    }
 }
 
 /// Loads the first program of a host from the simulated machine. The error says why that fails.

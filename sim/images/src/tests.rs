@@ -1,3 +1,5 @@
+//! Tests of unpacking: layers, links, formats and bad input.
+
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;

@@ -7,10 +7,11 @@ use std::path::Path;
 use mettle_scenarios::file::read_text;
 use serde_json::{Map, Value};
 
-use crate::service::{Condition, Project, Service};
+use crate::draft::{Draft, SYSTEM_FILE, list, string};
+use crate::project::Project;
+use crate::service::{Condition, Service};
 use crate::template::Client;
 use crate::variables::Variables;
-use crate::{Draft, SYSTEM_FILE, list, string};
 
 /// The most nodes of a simulation.
 const NODES_MAX: u64 = 128;

@@ -6,9 +6,9 @@ use std::path::Path;
 
 use mettle_scenarios::system::Image;
 
-use crate::service::Project;
+use crate::draft::{list, string};
+use crate::project::Project;
 use crate::volumes::Volumes;
-use crate::{list, string};
 
 /// It has a directory of commands for each test template.
 const TEMPLATES: &str = "/opt/antithesis/test/v1";

@@ -3,15 +3,18 @@
 //! | module | purpose |
 //! |---|---|
 //! | `template` | a toy server, and a client for a model and a language |
-//! | `compose`, `service`, `volumes` | translate a Compose file |
+//! | `compose`, `project`, `service`, `volumes` | translate a Compose file |
 //! | `variables` | fills in its variables |
 //! | `composer` | turns the commands of Antithesis's test composer into scripts |
+//! | `draft` | the result |
 //!
 //! This crate exists only for `mettle`.
 #![doc(hidden)]
 
 mod compose;
 mod composer;
+mod draft;
+mod project;
 mod service;
 mod template;
 #[cfg(test)]
@@ -23,10 +26,9 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use draft::{Draft, SYSTEM_FILE};
 use template::Client;
 
-/// The system file that is written.
-const SYSTEM_FILE: &str = "system.toml";
 /// The names under which Compose looks for its file, in its order.
 const COMPOSE_FILES: [&str; 4] =
     ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
@@ -37,26 +39,6 @@ pub struct Request {
     pub compose: Option<PathBuf>,
     pub model: Option<String>,
     pub language: Option<String>,
-}
-
-/// The files to write, and what the user should know about them.
-#[derive(Debug, Default)]
-struct Draft {
-    files: Vec<(&'static str, String)>,
-    /// What the Compose file says, but the system file does not.
-    ignored: Vec<String>,
-    /// The commands to run before the first sweep.
-    steps: Vec<String>,
-}
-
-/// Returns a text as a TOML string.
-fn string(text: &str) -> String {
-    toml::Value::from(text).to_string()
-}
-
-fn list<T: AsRef<str>>(texts: impl IntoIterator<Item = T>) -> String {
-    let strings: Vec<String> = texts.into_iter().map(|text| string(text.as_ref())).collect();
-    format!("[{}]", strings.join(", "))
 }
 
 /// Writes the files beside the Compose file, or else into the working directory. Returns the text for the user.

@@ -2,35 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::path::PathBuf;
 
 use mettle_scenarios::system::Image;
 use serde_json::{Map, Value};
 
-use crate::variables::{self, Variables};
+use crate::draft::{list, string};
+use crate::project::{Project, items, text};
 use crate::volumes::Volumes;
-use crate::{Draft, composer, list, string};
+use crate::{composer, variables};
 
 /// Where the archives of the images are expected, beside the Compose file.
 const IMAGES: &str = "images";
-
-/// What the services share.
-pub(crate) struct Project {
-    pub(crate) name: String,
-    pub(crate) directory: PathBuf,
-    pub(crate) variables: Variables,
-    pub(crate) draft: Draft,
-    /// The services that have each key that is not taken.
-    pub(crate) unknown_keys: BTreeMap<String, Vec<String>>,
-    /// The services that write to each volume.
-    pub(crate) volume_users: BTreeMap<String, BTreeSet<String>>,
-}
-
-impl Project {
-    pub(crate) fn ignore(&mut self, key: &str, service: &str) {
-        self.unknown_keys.entry(key.to_owned()).or_default().push(service.to_owned());
-    }
-}
 
 /// What a service waits for in another.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -50,24 +32,6 @@ pub(crate) struct Service {
     pub(crate) keys: String,
     /// The tables of the test commands that it has.
     pub(crate) scripts: String,
-}
-
-/// Returns a string, a number or a Boolean as text.
-pub(crate) fn text(value: &Value) -> String {
-    match value {
-        Value::String(text) => text.clone(),
-        Value::Null => String::new(),
-        other => other.to_string(),
-    }
-}
-
-/// Returns the items of a list, or a single value as one.
-pub(crate) fn items(value: Option<Value>) -> Vec<Value> {
-    match value {
-        Some(Value::Array(items)) => items,
-        None | Some(Value::Null) => Vec::new(),
-        Some(other) => vec![other],
-    }
 }
 
 /// A service that is being read, with the keys that are left.

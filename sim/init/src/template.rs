@@ -1,6 +1,6 @@
 //! A system file with a toy server, and a client for each model and language.
 
-use crate::{Draft, SYSTEM_FILE, list};
+use crate::draft::{Draft, SYSTEM_FILE, list};
 
 /// The line of a client's template that the requests of its model replace.
 const REQUESTS: &str = "REQUESTS";

@@ -1,3 +1,5 @@
+//! Tests of the translation of Compose files.
+
 use std::fs;
 
 use expect_test::expect;

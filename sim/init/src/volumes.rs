@@ -8,8 +8,8 @@ use std::path::{Component, Path, PathBuf};
 use mettle_scenarios::system::{IN_MEMORY, Image};
 use serde_json::Value;
 
-use crate::service::{Project, text};
-use crate::{list, string};
+use crate::draft::{list, string};
+use crate::project::{Project, text};
 
 #[derive(Default)]
 pub(crate) struct Volumes {

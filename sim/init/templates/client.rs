@@ -1,9 +1,9 @@
-// A client for Mettle. It reads one request per line, and prints one answer with the same id.
-//
-// Replace `connect` and `perform` with calls of your own library, with its retries turned off.
-// Log only to standard error. The requests, each with its argument and its result:
-//
-//   REQUESTS
+//! A client for Mettle. It reads one request per line, and prints one answer with the same id.
+//!
+//! Replace `connect` and `perform` with calls of your own library, with its retries turned off.
+//! Log only to standard error. The requests, each with its argument and its result:
+//!
+//!   REQUESTS
 
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{TcpStream, ToSocketAddrs as _};

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use mettle_kernel::{DATA_DIR, ETC_DIR, InitialFile, Provided};
 
 use super::{Root, View, image, within};
+use crate::failure::describe;
 use crate::files::unreadable;
-use crate::start;
 
 /// The limits of an initial disk. They also end a cycle of links.
 const FILES_MAX: usize = 100_000;
@@ -90,7 +90,7 @@ impl View {
     /// Copies what the machine would otherwise have at `from`, with its links.
     fn copy_provided(&self, from: &str, path: String, disk: &mut Disk) -> io::Result<()> {
         let failed =
-            |failure| io::Error::other(format!("cannot read {from}: {}", start::describe(failure)));
+            |failure| io::Error::other(format!("cannot read {from}: {}", describe(failure)));
         let Some((provided, real)) = self.find(from) else { return Ok(()) };
         let real_mode =
             real.and_then(|real| real.metadata().ok()).map(|metadata| metadata.mode() & 0o777);
