@@ -46,6 +46,7 @@ pub struct Program {
 /// An unpacked container image, and its configuration.
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
+#[non_exhaustive]
 pub struct Image {
     /// The real directory with its files.
     pub root: PathBuf,

@@ -79,36 +79,35 @@ pub fn open(directory: &Path, name: &str) -> Result<Image, (String, String)> {
 }
 
 fn open_in(path: &Path, cache: &Path) -> io::Result<Image> {
+    let mut image = Image::default();
     let Some(source) = Source::open(path)? else {
-        return Ok(Image { root: path.canonicalize()?, ..Image::default() });
+        image.root = path.canonicalize()?;
+        return Ok(image);
     };
     let manifest = Manifest::read(&source)?;
     let root = cache::unpacked(cache, &source, &manifest)?;
     let Settings { entrypoint, cmd, env, user, working_dir, volumes } = manifest.settings;
     let tree = Tree::new(root.clone());
     let variables = env.iter().flatten().filter_map(|variable| variable.split_once('='));
-    let mut on_disk = Vec::new();
     for volume in volumes.iter().flatten().map(|(path, _)| path) {
         let path = tree.simulated(volume.as_ref())?;
         let is_in_memory = |special: &&str| {
             Path::new(&path).starts_with(special) || Path::new(special).starts_with(&path)
         };
         if !IN_MEMORY.iter().any(is_in_memory) {
-            on_disk.push(path);
+            image.volumes.push(path);
         }
     }
-    Ok(Image {
-        entry_point: entrypoint.unwrap_or_default(),
-        arguments: cmd.unwrap_or_default(),
-        env: variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect(),
-        user: user_id(Some(&root), user.as_deref().unwrap_or_default())?,
-        directory: working_dir
-            .filter(|path| !path.is_empty())
-            .map(|path| tree.simulated(path.as_ref()))
-            .transpose()?,
-        volumes: on_disk,
-        root,
-    })
+    image.entry_point = entrypoint.unwrap_or_default();
+    image.arguments = cmd.unwrap_or_default();
+    image.env = variables.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    image.user = user_id(Some(&root), user.as_deref().unwrap_or_default())?;
+    image.directory = working_dir
+        .filter(|path| !path.is_empty())
+        .map(|path| tree.simulated(path.as_ref()))
+        .transpose()?;
+    image.root = root;
+    Ok(image)
 }
 
 /// Returns the id of a user of the image at `root`, which is written as `name`, `id`, or either with `:group`.

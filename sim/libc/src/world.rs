@@ -299,14 +299,12 @@ impl World {
     pub fn describe(&self, host: Host) -> NodeStill {
         let leader = traced_leader(host);
         let unsynced = host.member().map(|member| self.disk.with(member, Volume::list_unsynced));
-        let sockets = backend::lock().list_sockets(host);
-        NodeStill {
-            name: host.to_string(),
-            processes: leader.map(traced::describe).unwrap_or_default(),
-            sockets,
-            unsynced: unsynced.unwrap_or_default(),
-            output: Vec::new(),
-        }
+        let mut still = NodeStill::default();
+        still.name = host.to_string();
+        still.sockets = backend::lock().list_sockets(host);
+        still.processes = leader.map(traced::describe).unwrap_or_default();
+        still.unsynced = unsynced.unwrap_or_default();
+        still
     }
 
     /// Writes a core file of a traced process, and returns the lines that tell how to open it.

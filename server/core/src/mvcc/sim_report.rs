@@ -3,8 +3,6 @@
 //! The state at a given log index must be the same on every member and across restarts, so these reports immediately
 //! expose anything that a state file or a snapshot lost.
 
-use std::sync::Arc;
-
 use serde::Serialize;
 
 use super::Store;
@@ -44,7 +42,7 @@ impl Store {
             return;
         }
         probe::state_parts(&parts);
-        probe::state_keys(probe::KeyDigests(Arc::new(move || index.key_digests())));
+        probe::state_keys(probe::KeyDigests::new(move || index.key_digests()));
         probe::fact(Fact::Digested {
             index: state.applied.index,
             digest: crc32c::crc32c(&whole.0),

@@ -9,7 +9,19 @@ use super::HOOK;
 /// Lists each key of one state, with a digest of its revisions. That is slow, so it is called only after a mismatch.
 #[doc(hidden)]
 #[derive(Clone)]
-pub struct KeyDigests(pub Arc<dyn Fn() -> BTreeMap<Vec<u8>, u64> + Send + Sync>);
+pub struct KeyDigests(Arc<dyn Fn() -> BTreeMap<Vec<u8>, u64> + Send + Sync>);
+
+impl KeyDigests {
+    /// Takes the function that makes the list.
+    pub fn new(list: impl Fn() -> BTreeMap<Vec<u8>, u64> + Send + Sync + 'static) -> KeyDigests {
+        KeyDigests(Arc::new(list))
+    }
+
+    /// Returns the digest of each key.
+    pub fn list(&self) -> BTreeMap<Vec<u8>, u64> {
+        self.0()
+    }
+}
 
 impl fmt::Debug for KeyDigests {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

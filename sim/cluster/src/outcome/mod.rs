@@ -72,8 +72,6 @@ pub struct Outcome {
     pub convergence: Convergence,
     /// The state dump of a run that was stopped for inspection. Such a run has no verdict.
     pub still: Option<StateDump>,
-    /// The processes of the executables at that point, as text.
-    pub programs: String,
     /// A failure of the harness itself, after which the run says nothing about the cluster.
     pub harness: Option<HarnessError>,
     /// The reason why the history may be incomplete, if any. Violations are then reported as inconclusive.

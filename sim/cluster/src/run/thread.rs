@@ -54,6 +54,15 @@ struct Collected {
 /// Simulates a plan. Call it at most once per process, because the server's hook can be set only once. The ledger has
 /// the cluster model.
 pub fn simulate(spec: &RunSpec, options: Options) -> (Outcome, FaultLedger) {
+    let (outcome, ledger, _) = simulate_and_describe(spec, options);
+    (outcome, ledger)
+}
+
+/// Also returns the description of the executables' processes, if the run was stopped.
+pub(super) fn simulate_and_describe(
+    spec: &RunSpec,
+    options: Options,
+) -> (Outcome, FaultLedger, String) {
     let log =
         server_log::install(options.log.as_deref(), options.is_reported, options.trace.window());
     let (collected, trace) = (Arc::<Collected>::default(), options.trace.clone());
@@ -78,8 +87,7 @@ pub fn simulate(spec: &RunSpec, options: Options) -> (Outcome, FaultLedger) {
     }
     let exported = collected.run.get().zip(export).map(|(run, to)| export_disks(run, &to));
     let mut outcome = if let (Some(run), true) = (collected.run.get(), trace.has_stopped()) {
-        let programs = collected.programs.get().cloned().unwrap_or_default();
-        Outcome { still: Some(inspect::look_around(run)), programs, ..Outcome::default() }
+        Outcome { still: Some(inspect::look_around(run)), ..Outcome::default() }
     } else {
         Outcome { tape: workload_recorder.take(), ..outcome(spec, &collected, &trace) }
     };
@@ -91,7 +99,8 @@ pub fn simulate(spec: &RunSpec, options: Options) -> (Outcome, FaultLedger) {
     if !has_returned && outcome.panic.is_none() {
         outcome.harness = Some(HarnessError::PanicOutside);
     }
-    (outcome, collected.run.get().map(|run| run.ledger.clone()).unwrap_or_default())
+    let ledger = collected.run.get().map(|run| run.ledger.clone()).unwrap_or_default();
+    (outcome, ledger, collected.programs.get().cloned().unwrap_or_default())
 }
 
 /// Writes each member's files, as it would read them, to a directory with its name.

@@ -64,11 +64,11 @@ impl Thread<'_> {
             )
         };
         let goal = match wanted {
-            Some(Point::Stop) => Goal::Steps(0),
             Some(Point::Steps(steps)) => Goal::Steps(steps),
             Some(Point::Atomic { address, .. }) => {
                 Goal::Atomic { only: Some(address), steps: 0, accept: &mut accept }
             }
+            Some(_) => Goal::Steps(0),
             None => Goal::Atomic { only: None, steps: steps.unwrap_or(0), accept: &mut accept },
         };
         let stop = guest.resume_toward(self.caller.registers, clock, Some(goal))?;

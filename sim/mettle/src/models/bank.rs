@@ -11,6 +11,7 @@ pub const BALANCE: i64 = 100;
 
 /// The model. Half of its operations read all accounts.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Bank;
 
 /// An operation on a [`Bank`].

@@ -6,6 +6,7 @@ use super::{Draw, Kind, Model, NoSpec, ReplyFormat};
 
 /// The model. Half of its operations read.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Counter;
 
 /// An operation on a [`Counter`].

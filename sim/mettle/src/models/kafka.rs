@@ -6,6 +6,7 @@ use super::{Draw, Kind, Model, NoSpec, ReplyFormat};
 
 /// The model. A third of its operations poll.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Kafka;
 
 /// An operation on a [`Kafka`].

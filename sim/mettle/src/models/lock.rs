@@ -6,6 +6,7 @@ use super::{Draw, Kind, Model, NoSpec, ReplyFormat};
 
 /// The model. Half of its operations try to take the lock.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Lock;
 
 /// An operation on a [`Lock`].

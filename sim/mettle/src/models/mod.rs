@@ -104,6 +104,7 @@ impl Kind {
 /// Stands in for the specification of a model that is checked without a search.
 #[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
 pub struct NoSpec;
 
 impl mettle_search::Model for NoSpec {

@@ -6,6 +6,7 @@ use super::{Draw, Kind, Model, NoSpec, ReplyFormat};
 
 /// The model. It enqueues a little more than it dequeues, so that crashes meet values in the queue.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Queue;
 
 /// An operation on a [`Queue`].

@@ -6,6 +6,7 @@ use super::{Draw, Kind, Model, NoSpec, ReplyFormat};
 
 /// The model. A quarter of its operations read the whole set.
 #[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
 pub struct Set;
 
 /// An operation on a [`Set`].

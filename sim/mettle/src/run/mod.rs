@@ -142,15 +142,13 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
 }
 
 fn real_time_limit(job: &Job) -> RealTimeLimit {
-    RealTimeLimit {
-        limit: Duration::from_nanos(job.rules.real_time_limit_ns()),
-        prefix: format!("{NOTICE}seed {} is slow: ", job.plan.seed),
-        remedy: if job.rules.settings.is_some() {
-            "`--max-run-seconds` raises the limit"
-        } else {
-            "`.real_time_limit()` raises the limit"
-        },
-    }
+    let remedy = if job.rules.settings.is_some() {
+        "`--max-run-seconds` raises the limit"
+    } else {
+        "`.real_time_limit()` raises the limit"
+    };
+    let prefix = format!("{NOTICE}seed {} is slow: ", job.plan.seed);
+    RealTimeLimit::new(Duration::from_nanos(job.rules.real_time_limit_ns()), prefix, remedy)
 }
 
 impl Run {

@@ -25,7 +25,7 @@ struct Digests {
 
 /// Names the first key that one state lacks, or has with other revisions.
 fn differing_key(one: &KeyDigests, other: &KeyDigests) -> Option<String> {
-    let (one, other) = (one.0(), other.0());
+    let (one, other) = (one.list(), other.list());
     let key =
         one.keys().chain(other.keys()).filter(|key| one.get(*key) != other.get(*key)).min()?;
     let more = if key.len() > KEY_BYTES_SHOWN { "…" } else { "" };

@@ -104,7 +104,7 @@ fn states_that_differ_name_the_first_key() {
             [(b"a".to_vec(), 0), (b"b\n".to_vec(), digest.into()), (b"c".to_vec(), digest.into())]
                 .into()
         };
-        rules.state_keys(mettle_platform::hook::KeyDigests(std::sync::Arc::new(keys)));
+        rules.state_keys(mettle_platform::hook::KeyDigests::new(keys));
         rules.hear(0, member, Fact::Digested { index: 7, digest }, &Disks::default());
     }
     assert!(rules.take().1[0].reason.ends_with("; the first key that differs is b\\n"));

@@ -141,9 +141,11 @@ fn run_and_check(
         ..Options::new(subject.clone(), trace)
     };
     #[cfg(madsim)]
-    let (mut outcome, ledger) = super::simulate(spec, options);
+    let (mut outcome, ledger, programs) = super::thread::simulate_and_describe(spec, options);
     #[cfg(not(madsim))]
     let (mut outcome, ledger) = super::on_real_servers(spec, options, args.report.as_deref())?;
+    #[cfg(not(madsim))]
+    let programs = "";
     for (place, what) in not_checked.into_iter().enumerate() {
         ledger.model().not_checked_for(if place == 0 { u64::MAX } else { 0 }, what.to_owned());
     }
@@ -155,7 +157,7 @@ fn run_and_check(
     }
     if let Some(mut still) = outcome.still.take() {
         still.members.retain(|one| args.look.of.is_none_or(|member| one.member == member));
-        return Ok(ChildResult::Stopped { page: format!("{still}{}", outcome.programs) });
+        return Ok(ChildResult::Stopped { page: format!("{still}{programs}") });
     }
     // The plan in the report includes the recorded workload.
     let taped = outcome.tape.take().map(|tape| spec.with_tape(tape));

@@ -33,6 +33,7 @@ pub struct Place {
 
 /// Where a thread is held, counted from one of its stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Point {
     Stop,
     /// This many instructions later.
@@ -46,6 +47,7 @@ pub enum Point {
 
 /// Holds the first thread of `member` that stops at `place`, from `from_ns` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct Hold {
     /// Its id in the plan, or 0 if it was drawn.
     pub id: u32,
@@ -54,6 +56,19 @@ pub struct Hold {
     pub place: u32,
     pub point: Point,
     pub length_ns: u64,
+}
+
+impl Hold {
+    pub fn new(
+        id: u32,
+        member: Member,
+        from_ns: u64,
+        place: u32,
+        point: Point,
+        length_ns: u64,
+    ) -> Hold {
+        Hold { id, member, from_ns, place, point, length_ns }
+    }
 }
 
 /// What a thread does after a stop.
@@ -68,6 +83,7 @@ pub enum Attempt {
 
 /// The code in which a thread was held.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub enum Site {
     /// The name of its system call.
     Call(&'static str),
@@ -77,6 +93,7 @@ pub enum Site {
 
 /// A hold that has begun.
 #[derive(Clone, Debug)]
+#[non_exhaustive]
 pub struct Held {
     pub hold: Hold,
     pub start_ns: u64,
