@@ -81,8 +81,9 @@ fn a_log_that_acknowledges_during_its_sync_is_caught() {
     let found = failure(
         Sim::engine::<FileLog<DOES_NOT_AWAIT_ITS_SYNC>>(2).faults("power_loss").seeds(0..50),
     );
+    // An earlier outage can remain, if it delays the appends until just before the power loss.
     assert!(
-        found.check == "linearizability" && found.faults == 1 && found.operations < 5,
+        found.check == "linearizability" && found.faults <= 2 && found.operations < 5,
         "{found}"
     );
 }

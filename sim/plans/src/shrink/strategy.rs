@@ -151,22 +151,7 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
     settle(search, bucket)?;
     let left = search.smallest.plan.clone();
     search.make_runs_whole()?;
-    rounds(search, bucket, if search.smallest.plan == left { LATER_PIECES } else { usize::MAX })?;
-    remove_timing_faults(search, bucket)
-}
-
-/// Tries to remove each of the last few faults with other seeds. A reader would take one that only shifts the timing for
-/// a cause.
-fn remove_timing_faults(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
-    let before = Faults.count(&search.smallest);
-    if (2..=READABLE_FAULTS).contains(&before) {
-        search.with_seeds(GROUP_SEEDS, |search| search.thin_once(&Faults))?;
-    }
-    if Faults.count(&search.smallest) < before {
-        rounds(search, bucket, LATER_PIECES)
-    } else {
-        Ok(())
-    }
+    rounds(search, bucket, if search.smallest.plan == left { LATER_PIECES } else { usize::MAX })
 }
 
 /// Removes what precedes a failure after the traffic. The random choices of the later phases do not depend on it.
