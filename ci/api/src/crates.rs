@@ -78,8 +78,11 @@ impl Crates {
 
     /// Returns whether a library has `#![doc(hidden)]`. It is then internal, apart from what other crates re-export.
     pub(crate) fn is_hidden(&self, library: &str) -> bool {
-        let root = self.libraries.get(library);
-        root.is_some_and(|root| Options::of(self.item(*root), &["doc"]).has("hidden"))
+        self.libraries.get(library).is_some_and(|root| self.has_doc_hidden(*root))
+    }
+
+    pub(crate) fn has_doc_hidden(&self, key: Key) -> bool {
+        Options::of(self.item(key), &["doc"]).has("hidden")
     }
 
     pub(crate) fn keys(&self) -> impl Iterator<Item = Key> {

@@ -1,6 +1,6 @@
 //! Every path that a user can import, and a name for each type that does not change when its definition moves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustdoc_types::{ItemEnum, Visibility};
 
@@ -9,6 +9,8 @@ use crate::crates::{Crates, Key, Reference};
 #[derive(Default)]
 pub(crate) struct Exports {
     pub(crate) paths: Vec<(String, Reference)>,
+    /// The paths that lead through an item with `#[doc(hidden)]`.
+    pub(crate) hidden: BTreeSet<String>,
     /// One public path for each struct, enum and trait. A released type keeps the one that it had in the release.
     pub(crate) names: BTreeMap<Key, String>,
     /// The name of the type at each path.
@@ -53,16 +55,26 @@ impl Exports {
         if let Reference::Own(key) = reference
             && let ItemEnum::Module(_) = crates.item(key).inner
         {
-            for (name, child) in children(crates, key, parents) {
-                self.visit(crates, format!("{path}::{name}"), child, &[parents, &[key]].concat());
+            for Child { name, reference, is_hidden } in children(crates, key, parents) {
+                let child = format!("{path}::{name}");
+                if is_hidden || self.hidden.contains(&path) {
+                    self.hidden.insert(child.clone());
+                }
+                self.visit(crates, child, reference, &[parents, &[key]].concat());
             }
         }
         self.paths.push((path, reference));
     }
 }
 
+struct Child {
+    name: String,
+    reference: Reference,
+    is_hidden: bool,
+}
+
 /// Returns the public names in a module, or the variants of an enum.
-fn children(crates: &Crates, module: Key, parents: &[Key]) -> Vec<(String, Reference)> {
+fn children(crates: &Crates, module: Key, parents: &[Key]) -> Vec<Child> {
     let (mut named, mut globbed) = (Vec::new(), Vec::new());
     if parents.contains(&module) {
         return named;
@@ -72,19 +84,25 @@ fn children(crates: &Crates, module: Key, parents: &[Key]) -> Vec<(String, Refer
         if item.visibility != Visibility::Public && !matches!(item.inner, ItemEnum::Variant(_)) {
             continue;
         }
+        let is_hidden = crates.has_doc_hidden(key);
+        let child = |name: &str, reference| Child { name: name.to_owned(), reference, is_hidden };
         let ItemEnum::Use(import) = &item.inner else {
-            named.push((crates.name(key).to_owned(), Reference::Own(key)));
+            named.push(child(crates.name(key), Reference::Own(key)));
             continue;
         };
         match import.id.map_or(Reference::Unknown, |id| crates.resolve(key.with(id))) {
             Reference::Own(source) if import.is_glob => {
-                globbed.extend(children(crates, source, &[parents, &[module]].concat()));
+                let imported = children(crates, source, &[parents, &[module]].concat()).into_iter();
+                globbed.extend(
+                    imported
+                        .map(|child| Child { is_hidden: is_hidden || child.is_hidden, ..child }),
+                );
             }
-            source if import.is_glob => named.push(("*".to_owned(), source)),
-            source => named.push((import.name.clone(), source)),
+            source if import.is_glob => named.push(child("*", source)),
+            source => named.push(child(&import.name, source)),
         }
     }
-    globbed.retain(|(name, _)| named.iter().all(|(other, _)| other != name));
+    globbed.retain(|child: &Child| named.iter().all(|other| other.name != child.name));
     named.extend(globbed);
     named
 }

@@ -29,7 +29,7 @@ use anyhow::{Result, bail};
 
 use crates::Crates;
 use exports::Exports;
-use rust::Api;
+use rust::{Api, Scope};
 use tree::{Build, Tree};
 
 /// Stands in for the type that `cargo_mettle` imports.
@@ -87,14 +87,16 @@ struct Comparison {
 /// Compares everything that rustdoc describes. `later` is the newest release, unless that is `old`.
 fn compare(old: &Crates, later: Option<&Crates>, new: &Crates) -> Result<Comparison> {
     let released = Exports::of(old, None);
-    let api = |crates| Api::of(crates, &Exports::of(crates, Some(&released)));
-    let (mut before, after) = (Api::of(old, &released)?, api(new)?);
+    let api = |crates, scope| Api::of(crates, &Exports::of(crates, Some(&released)), scope);
+    let mut before = Api::of(old, &released, Scope::Documented)?;
+    let after = api(new, Scope::Usable)?;
     let (mut breaks, mut added) = (Vec::new(), Vec::new());
     if let Some(later) = later {
-        before.yield_to(&api(later)?);
+        before.yield_to(&api(later, Scope::Usable)?);
     } else {
-        breaks = before.new_closed_types(&after);
-        added = before.additions(&after);
+        let promised = api(new, Scope::Documented)?;
+        breaks = before.new_closed_types(&promised);
+        added = before.additions(&promised);
     }
     breaks.extend(before.breaks(&after));
     breaks.extend(futures::compare(&before.opaque_functions, old, new)?);

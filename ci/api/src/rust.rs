@@ -15,6 +15,15 @@ use crate::signatures::{self, Declaration, mentioned};
 /// Traits that the compiler implements, but that stable Rust cannot name.
 const UNSTABLE: [&str; 3] = ["Freeze", "UnsafeUnpin", "TrivialClone"];
 
+/// Which items an [`Api`] describes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Those that a release promises. A hidden item is released only if an earlier release showed it.
+    Documented,
+    /// Hidden items too, because the alias of a renamed item keeps its promise.
+    Usable,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Api {
     /// What a program may rely on, by path.
@@ -28,10 +37,10 @@ pub(crate) struct Api {
 
 impl Api {
     /// Also writes the result to `api.txt`, for a reader who wants to know what is released.
-    pub(crate) fn of(crates: &Crates, exports: &Exports) -> Result<Api> {
-        let pending = exports.names.keys().copied().collect();
+    pub(crate) fn of(crates: &Crates, exports: &Exports, scope: Scope) -> Result<Api> {
+        let pending = BTreeSet::new();
         let (api, declarations) = (Api::default(), Vec::new());
-        let mut collector = Collector { crates, exports, api, declarations, pending };
+        let mut collector = Collector { crates, exports, scope, api, declarations, pending };
         collector.paths();
         let mut types = BTreeSet::new();
         while !collector.pending.is_subset(&types) {
@@ -50,7 +59,9 @@ impl Api {
         for (path, text) in paths.iter().zip(rendered) {
             api.fact(path, text);
         }
-        std::fs::write(crates.directory.join("api.txt"), format!("{api:#?}"))?;
+        if scope == Scope::Documented {
+            std::fs::write(crates.directory.join("api.txt"), format!("{api:#?}"))?;
+        }
         Ok(api)
     }
 
@@ -127,6 +138,7 @@ impl Api {
 struct Collector<'a> {
     crates: &'a Crates,
     exports: &'a Exports,
+    scope: Scope,
     api: Api,
     declarations: Vec<(String, Declaration)>,
     /// Types that are exported or occur in a public declaration.
@@ -138,8 +150,12 @@ impl Collector<'_> {
         let exports = self.exports;
         for (path, reference) in &exports.paths {
             match reference {
+                _ if self.scope == Scope::Documented && exports.hidden.contains(path) => {}
                 Reference::Own(key) => match exports.names.get(key) {
-                    Some(name) => self.api.fact(path, format!("names {name}")),
+                    Some(name) => {
+                        self.pending.insert(*key);
+                        self.api.fact(path, format!("names {name}"));
+                    }
                     None => self.declare(path, &[*key]),
                 },
                 Reference::Foreign(name) => self.api.fact(path, format!("names {name}")),
@@ -151,6 +167,9 @@ impl Collector<'_> {
     fn declare(&mut self, path: &str, declaration: &[Key]) {
         let crates = self.crates;
         let key = declaration[declaration.len() - 1];
+        if self.scope == Scope::Documented && declaration.len() > 1 && crates.has_doc_hidden(key) {
+            return;
+        }
         self.pending.extend(mentioned(crates, key).into_iter().filter(|it| is_public(crates, *it)));
         self.declarations.push((path.to_owned(), declaration.to_vec()));
         match &crates.item(key).inner {

@@ -18,7 +18,7 @@ impl Handle {
 }
 pub trait Model { fn step(&self, at: Point); }
 pub const SIZES: [u8; 1] = [0];
-#[doc(hidden)] pub use Point as Spot;
+pub use Point as Spot;
 #[derive(clap::Parser)] enum Cli { Run { #[arg(long, alias = "keep")] seed: u8, #[arg(long)] quiet: bool } }
 #[derive(serde::Serialize)] struct Line { errors: Vec<Cause> }
 #[derive(serde::Serialize)] struct Cause { file: u8 }
@@ -72,6 +72,7 @@ fn edited<'a>(edits: impl IntoIterator<Item = (&'a str, &'a str)>) -> String {
 #[test]
 fn moves_renames_and_additions_pass() {
     let items = edited([
+        ("pub use Point", "#[doc(hidden)] pub use Point"),
         ("Point", "Position"),
         ("First", "First, Second"),
         ("(u16)", "(u32, u32)"),
@@ -108,6 +109,25 @@ fn what_a_facade_releases_is_listed() {
     assert_eq!(found.breaks, [""; 0]);
     let default = "`inner::Sealed`: impl core::default::Default for inner::Sealed";
     assert_eq!(found.added, ["`Unnamed`", "`inner::Handle::shared`", default, "`inner::helper`"]);
+}
+
+#[test]
+fn an_item_that_is_hidden_from_the_start_is_not_released() {
+    let with_hidden = |name, body| {
+        let items = edited([(
+            "impl Handle {",
+            "impl Handle { #[doc(hidden)] pub fn tune(&self, _: Knob) {}",
+        )]);
+        let base = format!("#![doc(hidden)] {items} pub struct Knob {{ {body} }}");
+        let inner = "pub use base::{Handle, Kind, Model, Open, Point, SIZES, Sealed, Spot};
+            #[doc(hidden)] pub use base::Knob; #[doc(hidden)] pub mod support { pub enum Mode {} }";
+        document(name, [&base, inner, EXPORTS])
+    };
+    let added = with_hidden("hidden-added", "pub low: u8");
+    let found = crate::compare(&release("hidden"), None, &added).unwrap();
+    assert_eq!([found.breaks, found.added].concat(), [""; 0]);
+    let changed = with_hidden("hidden-changed", "pub high: u8");
+    assert_eq!(crate::compare(&added, None, &changed).unwrap().breaks, [""; 0]);
 }
 
 #[test]

@@ -21,7 +21,6 @@ const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The rules for a slow run.
 #[doc(hidden)]
-#[non_exhaustive]
 pub struct RealTimeLimit {
     /// The time after which the run ends.
     pub limit: Duration,
@@ -34,11 +33,6 @@ pub struct RealTimeLimit {
 static LIMIT: OnceLock<RealTimeLimit> = OnceLock::new();
 
 impl RealTimeLimit {
-    /// Takes the fields in their order.
-    pub fn new(limit: Duration, prefix: String, remedy: &'static str) -> RealTimeLimit {
-        RealTimeLimit { limit, prefix, remedy }
-    }
-
     /// Applies the limit to this process's run, which must not have begun.
     pub fn set(self) {
         LIMIT.get_or_init(|| self);

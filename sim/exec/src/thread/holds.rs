@@ -68,7 +68,7 @@ impl Thread<'_> {
             Some(Point::Atomic { address, .. }) => {
                 Goal::Atomic { only: Some(address), steps: 0, accept: &mut accept }
             }
-            Some(_) => Goal::Steps(0),
+            Some(Point::Stop) => Goal::Steps(0),
             None => Goal::Atomic { only: None, steps: steps.unwrap_or(0), accept: &mut accept },
         };
         let stop = guest.resume_toward(self.caller.registers, clock, Some(goal))?;

@@ -111,7 +111,7 @@ pub(crate) fn of_phase(plan: &Plan, origin_ns: Option<u64>) -> Vec<Hold> {
             (address, _) => Point::Atomic { address, passes },
         };
         let member = member_of(planned)?;
-        Some(Hold::new(planned.id, member, from_ns, place, point, planned.duration_ns))
+        Some(Hold { id: planned.id, member, from_ns, place, point, length_ns: planned.duration_ns })
     };
     listed(plan).filter_map(hold).collect()
 }
@@ -125,7 +125,7 @@ pub(crate) fn as_entries(begun: &[Held], origin_ns: Option<u64>) -> Vec<PlannedF
             Point::Atomic { address, passes } => {
                 (parameters.atomic, parameters.passes) = (address, passes);
             }
-            _ => {}
+            Point::Stop => {}
         }
         let at_ns = origin_ns.and_then(|origin_ns| hold.from_ns.checked_sub(origin_ns));
         if at_ns.is_none() {

@@ -148,7 +148,7 @@ fn real_time_limit(job: &Job) -> RealTimeLimit {
         "`.real_time_limit()` raises the limit"
     };
     let prefix = format!("{NOTICE}seed {} is slow: ", job.plan.seed);
-    RealTimeLimit::new(Duration::from_nanos(job.rules.real_time_limit_ns()), prefix, remedy)
+    RealTimeLimit { limit: Duration::from_nanos(job.rules.real_time_limit_ns()), prefix, remedy }
 }
 
 impl Run {

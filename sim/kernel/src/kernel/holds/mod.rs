@@ -33,7 +33,6 @@ pub struct Place {
 
 /// Where a thread is held, counted from one of its stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Point {
     Stop,
     /// This many instructions later.
@@ -47,7 +46,6 @@ pub enum Point {
 
 /// Holds the first thread of `member` that stops at `place`, from `from_ns` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Hold {
     /// Its id in the plan, or 0 if it was drawn.
     pub id: u32,
@@ -56,19 +54,6 @@ pub struct Hold {
     pub place: u32,
     pub point: Point,
     pub length_ns: u64,
-}
-
-impl Hold {
-    pub fn new(
-        id: u32,
-        member: Member,
-        from_ns: u64,
-        place: u32,
-        point: Point,
-        length_ns: u64,
-    ) -> Hold {
-        Hold { id, member, from_ns, place, point, length_ns }
-    }
 }
 
 /// What a thread does after a stop.
