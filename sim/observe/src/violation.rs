@@ -3,6 +3,9 @@
 use mettle_world::member::Member;
 use serde::Serialize;
 
+/// The longest part of a key that a message shows.
+const KEY_BYTES_SHOWN: usize = 60;
+
 /// A violation detected during the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Violation {
@@ -16,6 +19,12 @@ pub struct Violation {
 
 /// A violation, if there is one: the check and the message.
 pub(crate) type MaybeViolation = Option<(&'static str, String)>;
+
+/// Returns the start of a key as printable text.
+pub fn shown_key(key: &[u8]) -> String {
+    let more = if key.len() > KEY_BYTES_SHOWN { "…" } else { "" };
+    format!("{}{more}", key[..key.len().min(KEY_BYTES_SHOWN)].escape_ascii())
+}
 
 /// Reports a violation of `rule` if `is_broken`.
 pub(crate) fn report_if(

@@ -1,6 +1,7 @@
 //! Names the entry at which the stores of two members began to differ, in a cluster that has not converged.
 
 use mettle_checker::history::{Blob, RangeRequest, RangeResponse, Request, Response};
+use mettle_observe::violation::shown_key;
 use mettle_scenarios::checks;
 use mettle_scenarios::time::SECOND;
 use mettle_world::host::ClientNumber;
@@ -9,7 +10,7 @@ use mettle_world::member::Member;
 use crate::client::Client;
 use crate::client::snapshot::all_keys;
 use crate::context::RunContext;
-use crate::stored_log::{StoredLogs, shown};
+use crate::stored_log::StoredLogs;
 
 pub(super) async fn locate(run: RunContext) {
     let members = run.model().serving();
@@ -27,7 +28,7 @@ pub(super) async fn locate(run: RunContext) {
             None if is_first => " for the first time".to_owned(),
             None => ", and earlier revisions cannot be read".to_owned(),
         };
-        let ([one, other], key) = (pair, shown(&key));
+        let ([one, other], key) = (pair, shown_key(&key));
         let reason =
             format!("{one} and {other} differ in the key {key} at revision {revision}{since}");
         return run.verify(checks::STATES_EQUAL, false, reason);

@@ -27,7 +27,6 @@ pub(crate) use follow::AcknowledgedChanges;
 pub use follow::StoredLogs;
 pub use write::Write;
 #[cfg(madsim)]
-pub(crate) use write::shown;
 
 /// Creates a decoder that has read nothing.
 pub type NewDecoder = Arc<dyn Fn() -> Box<dyn WalDecoder> + Send + Sync>;

@@ -5,11 +5,10 @@ use std::fmt;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::request_op::Request as Op;
 use mettle_checker::history::{Record, Request, RequestOp, Response};
+use mettle_observe::violation::shown_key;
 use twox_hash::XxHash3_128;
 
 use crate::to_wire;
-
-const KEY_BYTES_SHOWN: usize = 40;
 
 /// A request that goes through the log. The tags are those of etcd's `InternalRaftRequest`.
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -84,16 +83,11 @@ fn may_change(txn: &pb::TxnRequest, key: &[u8]) -> bool {
     })
 }
 
-pub(crate) fn shown(key: &[u8]) -> String {
-    let more = if key.len() > KEY_BYTES_SHOWN { "…" } else { "" };
-    format!("{}{more}", key[..key.len().min(KEY_BYTES_SHOWN)].escape_ascii())
-}
-
 impl fmt::Display for Write {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Write::Put(put) => write!(f, "put {}", shown(&put.key)),
-            Write::Delete(keys) => write!(f, "delete {}", shown(&keys.key)),
+            Write::Put(put) => write!(f, "put {}", shown_key(&put.key)),
+            Write::Delete(keys) => write!(f, "delete {}", shown_key(&keys.key)),
             Write::Txn(_) => f.write_str("txn"),
             Write::Compact(compact) => write!(f, "compact {}", compact.revision),
             Write::Grant(grant) => write!(f, "grant lease {:x}", grant.id),

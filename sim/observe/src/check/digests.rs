@@ -8,12 +8,10 @@ use mettle_world::member::Member;
 
 use crate::check::{Check, Context, Event, register};
 use crate::status::history::StateParts;
-use crate::violation::{MaybeViolation, report_if};
+use crate::violation::{MaybeViolation, report_if, shown_key};
 
 /// The number of recent states whose keys are kept. Each pins a few kilobytes of the member's index.
 const KEPT_STATES: usize = 2_000;
-/// The longest part of a key that a message shows.
-const KEY_BYTES_SHOWN: usize = 60;
 
 #[derive(Debug, Default)]
 struct Digests {
@@ -28,11 +26,7 @@ fn differing_key(one: &KeyDigests, other: &KeyDigests) -> Option<String> {
     let (one, other) = (one.list(), other.list());
     let key =
         one.keys().chain(other.keys()).filter(|key| one.get(*key) != other.get(*key)).min()?;
-    let more = if key.len() > KEY_BYTES_SHOWN { "…" } else { "" };
-    Some(format!(
-        "; the first key that differs is {}{more}",
-        key[..key.len().min(KEY_BYTES_SHOWN)].escape_ascii()
-    ))
+    Some(format!("; the first key that differs is {}", shown_key(key)))
 }
 
 register!(Digests, Epoch, rank = 100);
