@@ -17,7 +17,7 @@ pub use clients::{Clients, Generator};
 use program::MACHINE_KEYS;
 pub use program::Program;
 #[doc(hidden)]
-pub use program::{IN_MEMORY, Image};
+pub use program::{Image, overlap_with_memory};
 
 /// Some of the keys that a system file has besides those of a scenario. [`keys`] has all.
 pub const KEYS: [&str; 12] = [

@@ -14,9 +14,17 @@ pub(super) const MACHINE_KEYS: [&str; 7] =
 const INSTALLED: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// The directories that the kernel serves from memory.
-pub const IN_MEMORY: [&str; 6] = ["/dev", "/proc", "/run", "/sys", "/tmp", "/var/tmp"];
+const IN_MEMORY: [&str; 6] = ["/dev", "/proc", "/run", "/sys", "/tmp", "/var/tmp"];
 /// Where a machine has the files beside the system file that a command names.
 const APP: &str = "/app";
+
+/// Returns a directory in memory that lies in `path`, or holds it. Such a path cannot be on the disk.
+pub fn overlap_with_memory(path: &str) -> Option<&'static str> {
+    let overlaps = |special: &&str| {
+        Path::new(path).starts_with(special) || Path::new(special).starts_with(path)
+    };
+    IN_MEMORY.into_iter().find(overlaps)
+}
 
 /// A command and its machine. The texts may still have `{id}`, `{name}` and `{ip}`.
 #[derive(Clone, Debug, Default)]
@@ -137,9 +145,7 @@ impl Program {
         }
         for given in table.strings("disk")?.unwrap_or_default() {
             let path = simulated(table, &context.fill(given.value), &given)?;
-            if let Some(special) = IN_MEMORY.iter().find(|special| {
-                Path::new(&path).starts_with(special) || Path::new(special).starts_with(&path)
-            }) {
+            if let Some(special) = overlap_with_memory(&path) {
                 let problem =
                     format!("{path} cannot be on the disk, because {special} is in memory");
                 return Err(table.reject(&given, problem, "name another directory"));

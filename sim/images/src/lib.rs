@@ -20,7 +20,7 @@ mod tree;
 use std::io;
 use std::path::Path;
 
-use mettle_scenarios::system::{IN_MEMORY, Image};
+use mettle_scenarios::system::{Image, overlap_with_memory};
 
 use manifest::{Manifest, Settings};
 use source::Source;
@@ -91,10 +91,7 @@ fn open_in(path: &Path, cache: &Path) -> io::Result<Image> {
     let variables = env.iter().flatten().filter_map(|variable| variable.split_once('='));
     for volume in volumes.iter().flatten().map(|(path, _)| path) {
         let path = tree.simulated(volume.as_ref())?;
-        let is_in_memory = |special: &&str| {
-            Path::new(&path).starts_with(special) || Path::new(special).starts_with(&path)
-        };
-        if !IN_MEMORY.iter().any(is_in_memory) {
+        if overlap_with_memory(&path).is_none() {
             image.volumes.push(path);
         }
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::{Component, Path, PathBuf};
 
-use mettle_scenarios::system::{IN_MEMORY, Image};
+use mettle_scenarios::system::{Image, overlap_with_memory};
 use serde_json::Value;
 
 use crate::draft::{list, string};
@@ -75,10 +75,7 @@ impl Volumes {
             }
             let target = resolve(&target, image)?;
             let real = source.starts_with(['.', '/']).then(|| project.directory.join(&source));
-            let is_special = |special: &&str| {
-                Path::new(&target).starts_with(special) || Path::new(special).starts_with(&target)
-            };
-            let can_persist = !IN_MEMORY.iter().any(is_special);
+            let can_persist = overlap_with_memory(&target).is_none();
             let is_file = real.as_ref().is_some_and(|real| real.is_file());
             let exists = is_file || real.as_ref().is_some_and(|real| real.is_dir());
             // A path of the real machine is rarely part of the system, and may be a device or Docker's own socket.
