@@ -9,13 +9,12 @@ use super::{End, Thread, YIELDING_NS_MAX};
 use crate::lines;
 
 /// The calls that an older kernel, or one that is built without some part, lacks. Runtimes probe for them, and do without.
-const ABSENT: [i64; 21] = [
+const ABSENT: [i64; 20] = [
     libc::SYS_add_key,
     libc::SYS_bpf,
     libc::SYS_clone3,
     libc::SYS_futex_waitv,
     libc::SYS_get_mempolicy,
-    libc::SYS_io_setup,
     libc::SYS_io_uring_setup,
     libc::SYS_keyctl,
     libc::SYS_landlock_create_ruleset,

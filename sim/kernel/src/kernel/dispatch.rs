@@ -34,6 +34,7 @@ impl Sys<'_> {
                 .or_else(|| self.segment_call(call))
                 .or_else(|| self.semaphore_call(call))
                 .or_else(|| self.pidfd_call(call))
+                .or_else(|| self.aio_call(call))
                 .or_else(|| self.legacy(call))
                 .unwrap_or_else(|| unsupported::reject(call.number));
             self.count_poll(call.number, &outcome);

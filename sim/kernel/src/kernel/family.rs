@@ -232,6 +232,7 @@ impl Sys<'_> {
         let space = self.next_memory();
         let process = self.process_mut();
         process.signals.forget_handlers();
+        process.aio.clear();
         (process.space, process.regions, process.family.has_executed) =
             (space, Regions::default(), true);
         if let Some(parent) = process.family.parent {

@@ -200,8 +200,19 @@ impl Sys<'_> {
         direction: Direction,
         [fd, array, count, offset, _, flags]: [Arg; 6],
     ) -> Outcome {
-        let (fd, buffers, flags) = (fd.int(), Buffers::many(array, count)?, flags.int());
         let offset = (offset.long() != -1).then_some(offset.long() as u64);
+        self.read_or_write(direction, fd.int(), &Buffers::many(array, count)?, offset, flags.int())
+    }
+
+    /// Reads or writes with `RWF_` flags.
+    pub(super) fn read_or_write(
+        &mut self,
+        direction: Direction,
+        fd: i32,
+        buffers: &Buffers,
+        offset: Option<u64>,
+        flags: i32,
+    ) -> Outcome {
         // Callers expect this for RWF_NOWAIT and for newer flags.
         if flags & !(libc::RWF_HIPRI | libc::RWF_DSYNC | libc::RWF_SYNC | libc::RWF_APPEND) != 0 {
             return errno(libc::EOPNOTSUPP);
@@ -210,9 +221,9 @@ impl Sys<'_> {
         let flags = as_if(libc::RWF_DSYNC | libc::RWF_SYNC, libc::O_DSYNC)
             | as_if(libc::RWF_APPEND, libc::O_APPEND);
         match (direction, self.kind(fd)?) {
-            (Direction::In, _) => self.read(fd, &buffers, offset),
-            (Direction::Out, Kind::File(_)) => self.write_file(fd, &buffers, offset, flags),
-            (Direction::Out, _) => self.write(fd, &buffers, offset),
+            (Direction::In, _) => self.read(fd, buffers, offset),
+            (Direction::Out, Kind::File(_)) => self.write_file(fd, buffers, offset, flags),
+            (Direction::Out, _) => self.write(fd, buffers, offset),
         }
     }
 

@@ -12,10 +12,11 @@
 //! | `machine`, `time` | what a process can learn about its machine: ids, entropy and clocks |
 //! | `descriptor`, `control`, `io`, `poll`, `epoll` | descriptors, the calls that work on all of them, and readiness |
 //! | `predict` | the results of calls that a thread has yet to make |
-//! | `fs` | the file system |
+//! | `fs`, `aio` | the file system, and asynchronous I/O on it |
 //! | `net` | sockets |
 //! | `pipe`, `eventfd`, `timerfd` | the other objects that a thread can wait for |
 
+mod aio;
 mod alarm;
 mod attributes;
 mod capabilities;

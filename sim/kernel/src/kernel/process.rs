@@ -79,6 +79,7 @@ pub struct Process {
     /// Is equal for processes that share an address space.
     pub(super) space: u64,
     pub(super) regions: Regions,
+    pub(super) aio: super::aio::Contexts,
     pub(super) family: Family,
     /// The timers that send it signals, by their id.
     pub(super) timers: BTreeMap<i32, ObjectId>,
@@ -178,6 +179,7 @@ impl Kernel {
             group: 0,
             space: 0,
             regions: Regions::default(),
+            aio: BTreeMap::new(),
             family: Family::first(FIRST_ID + main_thread),
             timers: BTreeMap::new(),
             input: None,
@@ -329,8 +331,9 @@ impl Kernel {
         self.close_all(process);
         self.release_files(process);
         self.undo_semaphores(process);
-        let Process { timers, input, regions, .. } = &mut self.processes[process];
+        let Process { timers, input, regions, aio, .. } = &mut self.processes[process];
         *regions = Regions::default();
+        aio.clear();
         for object in std::mem::take(timers).into_values().chain(input.take()) {
             self.release(object);
         }

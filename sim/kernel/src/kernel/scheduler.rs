@@ -42,6 +42,8 @@ pub enum Wait {
     Child(ProcessId),
     /// The completion of its operations on System V semaphores.
     Semaphores,
+    /// The completion of any asynchronous I/O of this process.
+    Completion(ProcessId),
 }
 
 /// When a wait times out.

@@ -21,6 +21,7 @@ macro_rules! call {
     }};
 }
 
+mod aio;
 mod channels;
 mod locks;
 mod machine;
@@ -36,9 +37,15 @@ use crate::world::{PTRACE, World, member};
 
 /// Runs the guest of this name, if there is one.
 pub(crate) fn run(name: &str) -> bool {
-    let guests =
-        [channels::GUESTS, locks::GUESTS, machine::GUESTS, processes::GUESTS, sharing::GUESTS]
-            .concat();
+    let guests = [
+        aio::GUESTS,
+        channels::GUESTS,
+        locks::GUESTS,
+        machine::GUESTS,
+        processes::GUESTS,
+        sharing::GUESTS,
+    ]
+    .concat();
     let guest = guests.into_iter().find(|it| it.0 == name);
     // SAFETY: a guest has one thread, and passes only pointers to its own variables.
     guest.map(|(_, main)| unsafe { main() }).is_some()
@@ -110,6 +117,11 @@ fn compare(guests: &[Guest]) {
 #[test(needs(PTRACE))]
 fn the_machine_is_as_on_linux() {
     compare(machine::GUESTS);
+}
+
+#[test(needs(PTRACE))]
+fn asynchronous_io_is_as_on_linux() {
+    compare(aio::GUESTS);
 }
 
 #[test(needs(PTRACE))]

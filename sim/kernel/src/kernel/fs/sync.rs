@@ -12,7 +12,7 @@ use crate::kernel::{Kernel, Outcome, Sys, errno};
 use crate::outcome::{Event, Notice};
 
 impl Sys<'_> {
-    pub(super) fn fsync(&mut self, fd: i32) -> Outcome {
+    pub(in crate::kernel) fn fsync(&mut self, fd: i32) -> Outcome {
         let opened = self.opened(fd)?;
         match opened.place {
             Place::Inside(node) => self.sync_node(node, None, Some(opened.id)),

@@ -90,6 +90,8 @@ impl Sys<'_> {
                 |it| socket_address(it.broadcast().unwrap_or(Ipv4Addr::UNSPECIFIED))
             }
             libc::SIOCGIFHWADDR => |it| [&it.hardware.0.to_ne_bytes()[..], &it.hardware.1].concat(),
+            // As for a virtual device without a driver's settings.
+            libc::SIOCETHTOOL => return errno(libc::EOPNOTSUPP),
             _ => return escape(format!("request {request:#x} is not simulated")),
         };
         let mut given = Vec::new();
