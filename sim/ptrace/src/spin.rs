@@ -4,9 +4,11 @@
 //! turns has left no trace. It is then advanced to a state that depends only on the cycle. Any other thread has merely
 //! made progress. So it does not matter when, or how often, a real timer prompts the search.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 
+use iced_x86::{Decoder, DecoderOptions, InstructionInfoFactory, Mnemonic, OpAccess, Register};
 use libc::user_regs_struct as Registers;
 
 use crate::error::Result;
@@ -29,9 +31,15 @@ pub(crate) fn park(
     let Some(period) = (1..=period_max).find(|shift| seen.starts_with(&seen[*shift..])) else {
         return Ok(None);
     };
-    let (before, memory) = ((state(registers), tracee.vectors()?), writable_memory(tracee)?);
+    let before = (state(registers), tracee.vectors()?);
+    // Copying all memory takes a good part of a second for a large server.
+    let written = written_by(tracee, &seen[..period]);
+    let watched = |tracee: &Tracee| written.clone().map_or_else(|| used_pages(tracee), Ok);
+    let memory: Vec<_> = watched(tracee)?.into_iter().map(|run| contents(tracee, run)).collect();
     let Some(cycle) = walk(tracee, registers, period)? else { return Ok(None) };
-    if before != (state(registers), tracee.vectors()?) || !is_unchanged(tracee, &memory)? {
+    if before != (state(registers), tracee.vectors()?)
+        || !is_unchanged(tracee, watched(tracee)?, &memory)
+    {
         return Ok(None);
     }
     // The period is the shortest, so all rotations differ.
@@ -81,6 +89,47 @@ pub(crate) fn can_step(code: &[u8]) -> bool {
     }
 }
 
+/// Returns the address and length of all memory that the instructions may write, unless their operands do not tell.
+fn written_by(tracee: &Tracee, steps: &[State]) -> Option<Vec<(u64, usize)>> {
+    let mut factory = InstructionInfoFactory::new();
+    let mut ranges = BTreeSet::new();
+    for step @ &[address, ..] in steps {
+        let mut code = [0; 15];
+        let len = tracee.read_prefix(address, &mut code);
+        let instruction =
+            Decoder::with_ip(64, &code[..len], address, DecoderOptions::NONE).decode();
+        // These can write beyond their operands.
+        if let Mnemonic::Btc
+        | Mnemonic::Btr
+        | Mnemonic::Bts
+        | Mnemonic::Clzero
+        | Mnemonic::INVALID = instruction.mnemonic()
+        {
+            return None;
+        }
+        for used in factory.info(&instruction).used_memory() {
+            if !matches!(used.access(), OpAccess::Read | OpAccess::CondRead) {
+                let at = used.virtual_address(0, |name, _, _| register(step, name))?;
+                let len = Some(used.memory_size().size()).filter(|len| *len > 0)?;
+                ranges.insert((at, len));
+            }
+        }
+    }
+    Some(ranges.into_iter().collect())
+}
+
+/// Returns the value of a 64-bit register, or the base of a segment.
+fn register(state: &State, name: Register) -> Option<u64> {
+    #[allow(clippy::enum_glob_use, reason = "it lists most of them")]
+    use Register::*;
+    const ORDER: [Register; 20] = [
+        RIP, RSP, RBP, RAX, RBX, RCX, RDX, RSI, RDI, R8, R9, R10, R11, R12, R13, R14, R15, None,
+        FS, GS,
+    ];
+    let position = ORDER.iter().position(|register| *register == name);
+    position.map(|position| state[position]).or([CS, DS, ES, SS].contains(&name).then_some(0))
+}
+
 /// Returns the address and length of each run of writable pages that have been used. Programs reserve far more.
 fn used_pages(tracee: &Tracee) -> Result<Vec<(u64, usize)>> {
     let page_map = File::open(tracee.proc_path("pagemap"))?;
@@ -112,15 +161,10 @@ fn contents(tracee: &Tracee, (at, len): (u64, usize)) -> Contents {
     (at, tracee.read(at, &mut bytes).ok().map(|()| bytes))
 }
 
-fn writable_memory(tracee: &Tracee) -> Result<Vec<Contents>> {
-    Ok(used_pages(tracee)?.into_iter().map(|run| contents(tracee, run)).collect())
-}
-
-fn is_unchanged(tracee: &Tracee, before: &[Contents]) -> Result<bool> {
-    let runs = used_pages(tracee)?;
-    Ok(runs.len() == before.len()
+fn is_unchanged(tracee: &Tracee, runs: Vec<(u64, usize)>, before: &[Contents]) -> bool {
+    runs.len() == before.len()
         && runs
             .into_iter()
             .zip(before)
-            .all(|(run, old)| old.1.is_some() && contents(tracee, run) == *old))
+            .all(|(run, old)| old.1.is_some() && contents(tracee, run) == *old)
 }

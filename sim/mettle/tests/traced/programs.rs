@@ -67,6 +67,16 @@ fn a_loop_that_counts_while_it_waits_ends_and_repeats() {
 }
 
 #[test(needs(PTRACE))]
+fn a_long_loop_that_counts_while_it_waits_ends() {
+    let definitions = "static volatile long turns, is_done;
+        static void *finish(void *unused) { usleep(2000); is_done = 1; return unused; }";
+    let main = r#"pthread_t other;
+        pthread_create(&other, 0, finish, 0);
+        while (!is_done) { turns++; __asm__ volatile(".fill 600, 1, 0x90"); }"#;
+    project("long-counting", definitions, main, &[]).prints("run s.toml", 0, &["1 run passed"]);
+}
+
+#[test(needs(PTRACE))]
 fn a_loop_that_ends_by_its_count_is_not_preempted() {
     let main = "for (volatile long turns = 0; turns < 1000000000; turns++) {}";
     project("bounded", "", main, &[]).prints(

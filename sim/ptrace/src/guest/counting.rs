@@ -12,8 +12,8 @@ use crate::spin::{self, State};
 pub(super) const FIRST_TICK: u32 = 32;
 /// A thread is preempted after this many turns.
 pub(super) const TURNS: u32 = 16;
-/// The most instructions in a turn, and the number of turns that are compared.
-const PERIOD_MAX: usize = 400;
+/// The most instructions in a turn at that tick. Single steps are slow, so longer turns are sought only later.
+const FIRST_PERIOD_MAX: usize = 400;
 const COMPARED_TURNS: usize = 5;
 /// Positions in a [`State`].
 const ADDRESS: usize = 0;
@@ -64,10 +64,11 @@ impl Guest {
     ///
     /// Comparing a count changes the parity flag at least every third turn. So equal flags at every condition tell such
     /// a loop from one that will end by itself.
-    pub(super) fn reject_counting_loop(&mut self, thread: ThreadId) -> Result<()> {
+    pub(super) fn reject_counting_loop(&mut self, thread: ThreadId, ticks: u32) -> Result<()> {
+        let period_max = spin::PERIOD_MAX.min((ticks / FIRST_TICK) as usize * FIRST_PERIOD_MAX);
         let vectors = self.tracee.vectors()?;
         let registers = &mut self.threads.get(thread).registers;
-        let Some(states) = spin::walk(&mut self.tracee, registers, COMPARED_TURNS * PERIOD_MAX)?
+        let Some(states) = spin::walk(&mut self.tracee, registers, COMPARED_TURNS * period_max)?
         else {
             return Ok(());
         };
@@ -75,7 +76,7 @@ impl Guest {
         let is_period = |period: &usize| {
             turns_of(*period).all(|(before, after)| before[..=STACK] == after[..=STACK])
         };
-        let Some(period) = (1..=PERIOD_MAX).find(is_period) else { return Ok(()) };
+        let Some(period) = (1..=period_max).find(is_period) else { return Ok(()) };
         let is_idle = |(before, after): (&State, &State)| {
             let code = self.code_at(before[ADDRESS]);
             only_counts(before, after)

@@ -204,7 +204,7 @@ impl Guest {
                         });
                     }
                     if self.loops.are_wanted && ticks >= counting::FIRST_TICK {
-                        self.reject_counting_loop(thread)?;
+                        self.reject_counting_loop(thread, ticks)?;
                     }
                 }
             }
