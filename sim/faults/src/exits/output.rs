@@ -9,7 +9,9 @@ pub(super) const RECENT_NS: u64 = 1_000_000_000;
 /// The lines of one message are printed within this time (ns).
 const MESSAGE_NS: u64 = 50_000_000;
 /// The most lines in a message, without its stack.
-const MESSAGE_LINES: usize = 4;
+const MESSAGE_LINES: usize = 12;
+/// The levels of lines after which a process goes on. An orderly shutdown prints such lines after its cause.
+const MINOR_LEVELS: [&str; 7] = ["warn", "warning", "info", "debug", "note", "notice", "system"];
 /// The most lines of the level `panic` that are kept.
 const LOGGED_PANICS_MAX: usize = 8;
 /// The rest of a longer line is ignored.
@@ -43,14 +45,17 @@ pub struct FatalMessage {
 #[derive(Default)]
 pub struct Output {
     partial: String,
-    /// The last lines other than stack frames, with their times (ns).
+    /// The last lines other than stack frames, a usage text and those of a minor level, with their times (ns).
     last: VecDeque<(u64, String)>,
+    /// The line of a minor level that follows them.
+    minor: Option<(u64, String)>,
     /// The latest line of the level `fatal`.
     fatal: Option<(u64, String)>,
     /// The latest lines of the level `panic`. Before Go reports a panic, deferred functions may run for any time, and
     /// may recover from it only to log another.
     logged_panics: VecDeque<String>,
     panics: Panics,
+    is_in_usage: bool,
 }
 
 /// Returns as much of `text` as fits in `bytes`.
@@ -65,7 +70,8 @@ fn has_level(line: &str, level: &str) -> bool {
     let is_word = rest.starts_with(&level.to_ascii_uppercase())
         && !before.ends_with(|c: char| c.is_alphanumeric() || "-_".contains(c))
         && !rest[level.len()..].starts_with(|c: char| c.is_alphanumeric() || c == '_');
-    is_word || before.ends_with("\"level\":\"") || before.ends_with("level=")
+    let is_bracketed = before.ends_with('[') && rest[level.len()..].starts_with(']');
+    is_word || is_bracketed || before.ends_with("\"level\":\"") || before.ends_with("level=")
 }
 
 /// Returns the message and the error of a JSON log line, or else the whole line.
@@ -104,7 +110,8 @@ impl Output {
         self.panics.add(now_ns, line);
         // Go's package `flag` prints its whole usage after the error.
         let starts = ["fatal", "flag provided but not defined"];
-        if has_level(line, "fatal") || starts.iter().any(|it| begins_with(line, it)) {
+        let is_fatal = has_level(line, "fatal") || starts.iter().any(|it| begins_with(line, it));
+        if is_fatal {
             self.fatal = Some((now_ns, summary(line)));
         } else if has_level(line, "panic") {
             self.logged_panics.truncate(LOGGED_PANICS_MAX - 1);
@@ -112,7 +119,15 @@ impl Output {
         }
         let is_frame =
             ["at ", "... ", "File \""].iter().any(|it| line.trim_start().starts_with(it));
-        if !is_frame {
+        // A parser of arguments may print its usage after any error of the program.
+        let is_listing = line.starts_with([' ', '\t']) || line.ends_with(':');
+        self.is_in_usage = begins_with(line, "usage:") || self.is_in_usage && is_listing;
+        if is_frame || self.is_in_usage {
+            return;
+        }
+        let is_minor = !is_fatal && MINOR_LEVELS.iter().any(|level| has_level(line, level));
+        self.minor = is_minor.then(|| (now_ns, line.to_owned()));
+        if !is_minor {
             if self.last.len() == MESSAGE_LINES {
                 self.last.pop_front();
             }
@@ -164,15 +179,13 @@ impl Output {
     /// Returns the lines that were printed together, just before the exit. A process goes on after a warning, so that
     /// counts only if the exit follows it at once.
     fn last_message(&self, now_ns: u64) -> String {
-        let Some((end_ns, last)) = self.last.back() else { return String::new() };
-        let is_part = |(at_ns, line): &&(u64, String)| {
-            let is_minor =
-                ["warn", "warning", "info", "debug"].iter().any(|it| has_level(line, it));
-            *end_ns <= at_ns + MESSAGE_NS
-                && now_ns <= end_ns + RECENT_NS
-                && (!is_minor || line == last && now_ns <= at_ns + MESSAGE_NS)
-        };
-        let lines: Vec<_> = self.last.iter().filter(is_part).map(|it| summary(&it.1)).collect();
+        let end_ns =
+            self.last.back().map(|last| last.0).filter(|end_ns| now_ns <= end_ns + RECENT_NS);
+        let is_part =
+            |(at_ns, _): &&(u64, String)| end_ns.is_some_and(|end_ns| end_ns <= at_ns + MESSAGE_NS);
+        let minor = self.minor.iter().filter(|(at_ns, _)| now_ns <= at_ns + MESSAGE_NS);
+        let lines = self.last.iter().filter(is_part).chain(minor);
+        let lines: Vec<_> = lines.map(|(_, line)| summary(line)).collect();
         let first = lines.iter().rposition(|it| begins_with(it, "error: ")).unwrap_or(0);
         lines[first..].join(" | ")
     }

@@ -57,6 +57,18 @@ fn a_handled_error_is_no_panic() {
 }
 
 #[test]
+fn a_usage_text_does_not_replace_the_error_before_it() {
+    let usage = "Usage:\n  demo [flags]\n\nFlags:\n  -a\n  -b\n  -c\n";
+    ends(&format!("Error: open: EIO\n{usage}"), 1, Ending::Exit, "Error: open: EIO");
+    ends(
+        &format!("Error: open: EIO\n{usage}Error: no peers\n"),
+        1,
+        Ending::Exit,
+        "Error: no peers",
+    );
+}
+
+#[test]
 fn a_logger_may_stop_a_process_with_a_panic() {
     let logged = r#"{"level":"panic","msg":"cannot open","error":"EIO"}"#;
     let after = |panic| format!("{logged}\n{panic}\n\ngoroutine 1 [running]:\n");
@@ -88,6 +100,18 @@ fn a_warning_is_the_fatal_message_only_if_the_exit_follows_at_once() {
     ends(warning, 1, Ending::Exit, warning);
     ends(&format!("{warning}\nlease lost\n"), 1, Ending::Exit, "lease lost");
     assert_eq!(printed(&format!("{warning}\n")).fatal_message(SECOND / 2, Some(1)).text, "");
+}
+
+#[test]
+fn an_orderly_shutdown_does_not_replace_its_cause() {
+    let message = |last, exit_ns| {
+        let mut output = printed(&format!("[ERROR] write: EIO\n{}", "[Note] closing\n".repeat(20)));
+        output.write(exit_ns, last);
+        output.fatal_message(exit_ns, Some(1)).text
+    };
+    assert_eq!(message("[System] end\n", SECOND / 2), "[ERROR] write: EIO | [System] end");
+    assert_eq!(message("[System] end\n", 2 * SECOND), "[System] end");
+    assert_eq!(message("[ERROR] no peers\n", SECOND / 2), "[ERROR] no peers");
 }
 
 #[test]
