@@ -63,7 +63,21 @@ fn parse(log: &str) -> impl Iterator<Item = Line<'_>> {
         let at_ns = seconds.parse::<u64>().ok()?.checked_mul(SECOND)?;
         let at_ns = at_ns.checked_add(u64::from(micros.parse::<u32>().ok()?) * 1000)?;
         let is_warning = level != "INFO" || rest.starts_with('{') && !rest.contains(r#""info""#);
-        Some(Line { at_ns, node, is_warning, text: condense(rest) })
+        Some(Line { at_ns, node, is_warning, text: condense(&without_colours(rest)) })
+    })
+}
+
+/// Removes the sequences that set a terminal's colours. The log has their escape character as text.
+fn without_colours(line: &str) -> String {
+    const START: &str = r"\u001b[";
+    let mut parts = line.split(START);
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |text, part| {
+        let after_numbers = part.trim_start_matches(|c: char| c.is_ascii_digit() || c == ';');
+        match after_numbers.strip_prefix('m') {
+            Some(rest) => text + rest,
+            None => text + START + part,
+        }
     })
 }
 
@@ -220,5 +234,11 @@ mod tests {
         let line = r#"{"level":"warn","ts":"2024","caller":"a.go:1","msg":"slow fdatasync","took":"1.2s","n":3}"#;
         assert_eq!(condense(line), "slow fdatasync n=3 took=1.2s");
         assert_eq!(condense("5 retries left"), "5 retries left");
+    }
+
+    #[test]
+    fn only_colours_are_removed() {
+        let line = r"\u001b[1;31mERROR\u001b[0m lost \u001b[2J";
+        assert_eq!(without_colours(line), r"ERROR lost \u001b[2J");
     }
 }
