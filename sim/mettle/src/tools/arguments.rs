@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -74,7 +75,10 @@ pub(super) fn grammar() -> Command {
         "S",
         "End the search after this many seconds, and report the result so far",
     );
-    let limited = [check.clone(), limit.value_parser(value_parser!(u64)).default_value("600")];
+    let jobs = option("jobs", "N", "The number of parallel runs [default: one for each core]")
+        .value_parser(value_parser!(NonZeroUsize));
+    let limited =
+        [check.clone(), limit.value_parser(value_parser!(u64)).default_value("600"), jobs];
     let commands = [
         replay().arg(check.clone()),
         command("shrink", "Find the smallest run that fails in the same way").args(&limited),

@@ -85,6 +85,9 @@ impl Runner {
     pub(super) fn carry_out(mut self, arguments: &Arguments) -> Result<(String, Status), Problem> {
         let (report, check) = (&arguments.report(), || arguments.get::<String>("check"));
         let limit = || arguments.time_limit().expect("the limit has a default");
+        if matches!(&*arguments.verb, "shrink" | "why") {
+            self.jobs = arguments.get("jobs").map_or(self.jobs, std::num::NonZeroUsize::get);
+        }
         match &*arguments.verb {
             "replay" => self.replay(arguments),
             "shrink" => {

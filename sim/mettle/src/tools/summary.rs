@@ -106,7 +106,14 @@ impl Summary {
         let draws_all = if is_system_file { "`--faults all`" } else { "`.faults(\"all\")`" };
         Ok(Summary {
             names_faults: swarm.is_some() || !scenario.faults.is_empty(),
-            draws_all: swarm.map(|_| draws_all),
+            draws_all: swarm.map(|swarm| {
+                let is_listed = |kind: &str| swarm.only.iter().any(|word| word == kind);
+                if fault_list::families_without(is_listed).is_empty() {
+                    "another seed"
+                } else {
+                    draws_all
+                }
+            }),
             ignored_keys: scenario::ignored_keys(&test.source).map_err(Problem::Error)?,
             ..summary
         })
