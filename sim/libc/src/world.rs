@@ -343,7 +343,9 @@ impl World {
 
 /// Makes the calling thread the harness.
 fn enter(stall_timeout: Duration) -> Result<(), Escape> {
-    raw::pin();
+    // A switch between threads is several times cheaper on one core.
+    #[cfg(target_arch = "x86_64")]
+    mettle_exec::claim_core();
     traced::spawn_tracer()
         .map_err(|error| Escape::new(format!("cannot start a thread: {error}")))?;
     // Give up before the supervisor does, which would blame a simulated thread.

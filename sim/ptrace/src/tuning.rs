@@ -1,6 +1,7 @@
 //! Makes the switch between a supervisor and its guests cheap. No guest can observe it.
 
 use std::cell::RefCell;
+use std::io::Write as _;
 use std::net::Shutdown;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -59,6 +60,13 @@ pub(crate) fn match_traps() {
     }
 }
 
+/// Keeps the calling thread, and those that it creates, on the least claimed core for the rest of the process.
+///
+/// Linux often starts two runs on one core, and cannot move them apart once they are pinned.
+pub fn claim_core() {
+    std::mem::forget(pin());
+}
+
 /// Takes a core's first claim before any core's second, and prefers the core that Linux has chosen.
 fn pin() -> Option<Pinned> {
     let allowed = raw::affinity().ok()?;
@@ -74,8 +82,10 @@ fn pin() -> Option<Pinned> {
 
 /// An abstract socket name is a lock that all users share, that needs no file, and that ends with its process.
 fn claim(core: usize, rank: usize) -> std::io::Result<UnixDatagram> {
-    let name = SocketAddr::from_abstract_name(format!("mettle-core-{core}-{rank}"))?;
-    let socket = UnixDatagram::bind_addr(&name)?;
+    // The number of attempts depends on other processes, so they must leave no trace on the heap.
+    let mut name = [0; 32];
+    write!(&mut name[..], "mettle-core-{core}-{rank}")?;
+    let socket = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(name)?)?;
     socket.shutdown(Shutdown::Both)?;
     Ok(socket)
 }

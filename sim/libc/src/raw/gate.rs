@@ -167,18 +167,6 @@ pub(super) fn prepare() {
     }
 }
 
-/// Keeps the calling thread and those that it creates on one core, where a switch is several times cheaper.
-pub(crate) fn pin() {
-    // SAFETY: an all-zero CPU set is valid, and the index is checked against its size.
-    unsafe {
-        if let Ok(cpu @ 0..1024) = usize::try_from(libc::sched_getcpu()) {
-            let mut set: libc::cpu_set_t = std::mem::zeroed();
-            libc::CPU_SET(cpu, &mut set);
-            libc::sched_setaffinity(0, size_of_val(&set), &raw const set);
-        }
-    }
-}
-
 /// Maps zeroed memory outside the heap, for the rest of the process. Only the pages that are used cost anything.
 pub(crate) fn reserve(len: usize) -> std::io::Result<&'static mut [u8]> {
     let flags = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS | libc::MAP_NORESERVE;

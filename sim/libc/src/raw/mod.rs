@@ -24,7 +24,7 @@ use std::cell::Cell;
 
 pub(crate) use fault::{CRASHES, sample_running_thread, set_running};
 pub(crate) use gate::{
-    Baton, die, forward, is_alive, is_nonblocking_pair, kill_process_after, pin, real_thread_id,
+    Baton, die, forward, is_alive, is_nonblocking_pair, kill_process_after, real_thread_id,
     reserve, write_to_stderr,
 };
 pub use gate::{exit_now, fix_addresses};
