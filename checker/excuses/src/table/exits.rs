@@ -1,9 +1,10 @@
 //! The excuses of a process that exits by itself, in both harnesses. None of them covers a panic.
 
 /// The words that report a full disk.
-const NO_SPACE: [&str; 7] = [
+const NO_SPACE: [&str; 8] = [
     "no space",
     "no storage space",
+    "not enough space",
     "disk space",
     "disk is full",
     "disk full",

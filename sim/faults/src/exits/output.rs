@@ -27,7 +27,7 @@ pub enum Ending {
     /// It has logged its message at the level `fatal`, and then exited.
     Fatal,
     /// It has logged its message at the level `panic`, and the logger then panicked. That is how etcd stops, for a
-    /// failed disk as for a failed assertion.
+    /// failed disk as for a failed assertion. A server in C or C++ logs at the level `fatal`, and aborts.
     LoggedPanic,
     /// Its runtime has reported a panic or an uncaught exception. No fault explains that.
     Panic,
@@ -51,6 +51,8 @@ pub struct Output {
     minor: Option<(u64, String)>,
     /// The latest line of the level `fatal`.
     fatal: Option<(u64, String)>,
+    /// That line, after those that were printed together with it.
+    up_to_fatal: String,
     /// The latest lines of the level `panic`. Before Go reports a panic, deferred functions may run for any time, and
     /// may recover from it only to log another.
     logged_panics: VecDeque<String>,
@@ -65,6 +67,10 @@ fn prefix(text: &str, bytes: usize) -> &str {
 
 /// Returns whether a line of a JSON, logfmt or plain log has this level.
 fn has_level(line: &str, level: &str) -> bool {
+    // MongoDB gives only the initial.
+    if let Some((_, severity)) = prefix(line, LEVEL_BYTES).split_once(r#"},"s":""#) {
+        return begins_with(severity, &level[..1]);
+    }
     let Some(at) = prefix(line, LEVEL_BYTES).to_ascii_lowercase().find(level) else { return false };
     let (before, rest) = line.split_at(at);
     let is_word = rest.starts_with(&level.to_ascii_uppercase())
@@ -78,7 +84,8 @@ fn has_level(line: &str, level: &str) -> bool {
 fn summary(line: &str) -> String {
     let json = serde_json::from_str::<serde_json::Value>(line).unwrap_or_default();
     let keys = ["msg", "message", "error", "err"];
-    let fields: Vec<_> = keys.iter().filter_map(|key| json[key].as_str()).collect();
+    let fields = keys.iter().filter_map(|key| json[key].as_str().map(str::to_owned));
+    let fields: Vec<_> = fields.chain(json.get("attr").map(ToString::to_string)).collect();
     if fields.is_empty() { line.trim().to_owned() } else { fields.join(": ") }
 }
 
@@ -129,9 +136,17 @@ impl Output {
         self.minor = is_minor.then(|| (now_ns, line.to_owned()));
         if !is_minor {
             if self.last.len() == MESSAGE_LINES {
-                self.last.pop_front();
+                // The report of a crash must not displace the error just before it.
+                let is_expendable = |(at_ns, line): &(u64, String)| {
+                    at_ns + MESSAGE_NS < now_ns
+                        || !has_level(line, "error") && !has_level(line, "fatal")
+                };
+                self.last.remove(self.last.iter().position(is_expendable).unwrap_or(0));
             }
             self.last.push_back((now_ns, line.to_owned()));
+        }
+        if is_fatal {
+            self.up_to_fatal = self.last_message(now_ns);
         }
     }
 
@@ -162,6 +177,12 @@ impl Output {
             }
             _ => FatalMessage { text: self.last_message(now_ns), ending: Ending::Exit },
         }
+    }
+
+    /// Returns the message of a process that has just aborted, if it has announced that with a line of level `fatal`.
+    pub fn announced_abort(&self, now_ns: u64) -> Option<FatalMessage> {
+        self.fatal.as_ref().filter(|(at_ns, _)| now_ns <= at_ns + RECENT_NS)?;
+        Some(FatalMessage { text: self.up_to_fatal.clone(), ending: Ending::LoggedPanic })
     }
 
     /// Adds the exception or the indented causes that a logger has printed below a fatal line.

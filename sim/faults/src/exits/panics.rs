@@ -60,7 +60,10 @@ impl Panics {
 
     fn begin(&mut self, now_ns: u64, line: &str) {
         let stamped = || Some((now_ns, line.trim().to_owned()));
-        if line.starts_with("thread '") && line.contains(" panicked at ") {
+        // A panic hook that prints its argument omits the thread.
+        if line.starts_with("thread '") && line.contains(" panicked at ")
+            || line.starts_with("panicked at ")
+        {
             // Since Rust 1.73, the message has a line of its own.
             if line.ends_with(':') {
                 self.unfinished = Some(Unfinished::Rust(line.to_owned()));

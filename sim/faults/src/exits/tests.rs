@@ -20,6 +20,7 @@ fn ends(text: &str, code: i32, ending: Ending, message: &str) {
 fn a_panic_is_one_even_if_it_names_a_disk_error() {
     let rust = "thread 'main' (7) panicked at a.rs:1:2:";
     ends(&format!("\n{rust}\nEIO\nnote: run with\n"), 101, Ending::Panic, &format!("{rust} EIO"));
+    ends("panicked at a.rs:1:2:\nEIO\n", 1, Ending::Panic, "panicked at a.rs:1:2: EIO");
     for go in ["panic: write: EIO", "fatal error: concurrent map writes", "SIGBUS: bus error"] {
         ends(&format!("{go}\n\ngoroutine 1 [running]:\nmain.main()\n"), 2, Ending::Panic, go);
     }
@@ -112,6 +113,29 @@ fn an_orderly_shutdown_does_not_replace_its_cause() {
     assert_eq!(message("[System] end\n", SECOND / 2), "[ERROR] write: EIO | [System] end");
     assert_eq!(message("[System] end\n", 2 * SECOND), "[System] end");
     assert_eq!(message("[ERROR] no peers\n", SECOND / 2), "[ERROR] no peers");
+}
+
+#[test]
+fn an_abort_has_a_message_only_after_a_fatal_line() {
+    let line = |severity, rest| format!("{{\"t\":{{}},\"s\":\"{severity}\",{rest}}}\n");
+    let error = line("E", r#""msg":"write","attr":{"error":"EIO"}"#);
+    let fatal = line("F", r#""msg":"stopping""#);
+    let stack = line("I", r#""msg":"frame""#).repeat(40);
+    let message = |text: &str, abort_ns| Some(printed(text).announced_abort(abort_ns)?.text);
+    let announced = format!("{error}{fatal}{stack}");
+    assert_eq!(message(&announced, 0).unwrap(), r#"write: {"error":"EIO"} | stopping"#);
+    assert_eq!(message(&announced, 2 * SECOND), None);
+    assert_eq!(message(&format!("{error}a.c:1: Assertion `n > 0' failed.\n"), 0), None);
+}
+
+#[test]
+fn a_long_report_does_not_replace_the_error_just_before_it() {
+    let has_error = |report_ns| {
+        let mut output = printed("[ERROR] write: EIO\n");
+        output.write(report_ns, &"#1 0x55 <unknown>\n".repeat(40));
+        output.fatal_message(report_ns, Some(2)).text.contains("EIO")
+    };
+    assert!(has_error(0) && !has_error(SECOND / 2));
 }
 
 #[test]

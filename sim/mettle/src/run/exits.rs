@@ -19,11 +19,13 @@ use super::published::CHECKER;
 use super::{Run, State};
 use crate::history::quote;
 use crate::role::Main;
-use crate::rules::{NO_EXIT, NO_PANIC, violation};
+use crate::rules::{FATAL_MESSAGE, NO_EXIT, NO_PANIC, violation};
 use crate::scenario::probe;
 
 /// The time that a process gets to print the stack of a panic, before that ends the run (ns).
 const STACK_NS: u64 = 5 * MILLISECOND;
+
+const ABORTED: &str = "panicked: the process aborted";
 
 /// What can explain the exit of a node's latest process.
 #[derive(Default)]
@@ -70,10 +72,16 @@ impl Run {
         let node = state.node(member);
         node.has_finished = self.system.rules.waived.contains(NO_EXIT)
             && self.world.exit_status(host) == Some(ExitStatus::Code(0));
-        let message = self.fatal_message(&mut node.process, member, &reason);
+        let mut message = self.fatal_message(&mut node.process, member, &reason);
+        let has_aborted = reason.starts_with(ABORTED) && self.is_command(member);
         if message.ending == Ending::Panic {
             reason = format!("panicked: {}", quote(&message.text));
             panic = Some(no_panic(&reason));
+        } else if has_aborted
+            && !node.stop.is_requested
+            && let Some(announced) = node.process.output.announced_abort(at_ns)
+        {
+            (message, panic) = (announced, None);
         }
         if panic.is_none() && !node.has_failed_call && !node.has_failed_open {
             if node.stop.is_requested {
@@ -257,8 +265,18 @@ impl Run {
         } else {
             HEALTHY_DISK
         };
-        let reason =
-            format!("{member} exited: {}; {why}; `.allow_exits()` allows this", quote(&reason));
+        // A usage text or a shutdown may follow the cause.
+        let is_quoted =
+            message.text.split(" | ").next().is_some_and(|cause| reason.contains(cause));
+        let cause = if is_quoted {
+            String::new()
+        } else {
+            format!("{FATAL_MESSAGE}{}", quote(&message.text))
+        };
+        let reason = format!(
+            "{member} exited: {}{cause}; {why}; `.allow_exits()` allows this",
+            quote(&reason)
+        );
         let finding = violation(NO_EXIT, at_ns, None, reason);
         state.timeline.stops[stop].explained = false;
         // A program that cannot start would only repeat that, and each start is costly.

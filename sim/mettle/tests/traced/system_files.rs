@@ -113,6 +113,25 @@ fn a_failed_open_explains_only_a_bad_descriptor() {
 }
 
 #[test(needs(PTRACE))]
+fn a_disk_error_explains_only_an_abort_that_announces_it() {
+    let run = |name, ending: &str, code, part| {
+        let script = format!(
+            "exec 3>file 2>/dev/null; while head -c 9999 /dev/zero >&3; do sleep 0.05; done; {ending}"
+        );
+        let fault = "[[fault]]\nkind = 'write_error'\ntarget = 'm1'\nat = '300ms'\nfor = '200ms'\n";
+        let tables =
+            [&*shell("[[role]]", &script), &shell("[[script]]\nphase = 'final'", "true"), fault];
+        Project::new(name, "", &tables).prints("run s.toml", code, &[part]);
+    };
+    run("announced", "echo write: EIO; echo FATAL stopping; kill -ABRT $$", 0, "exit_eio");
+    run("unannounced", "echo write: EIO; kill -ABRT $$", 1, "no_panic");
+    run("other-cause", "echo FATAL no quorum; kill -ABRT $$", 1, "no_panic");
+    run("segfault", "echo FATAL write: EIO; kill -SEGV $$", 1, "no_panic");
+    let usage = "echo no quorum; echo usage: server; seq -f %9g 9; exit 1";
+    run("usage", usage, 1, "its fatal message: no quorum");
+}
+
+#[test(needs(PTRACE))]
 fn a_setting_that_nothing_uses_is_an_error() {
     let script = shell("[[script]]\nphase = 'final'", "true {mdoe}");
     let project = Project::new("unused", "faults = []\nvariables.mode = 'a'", &[IDLE, &script]);
