@@ -43,7 +43,10 @@ pub(crate) struct Events<'a> {
 
 /// Calls `work` with what a signature can ask about a run.
 fn with_facts<T>(plan: &Plan, events: Events<'_>, work: impl FnOnce(Run<'_>) -> T) -> T {
-    let faults = events.faults;
+    // A signature takes a fault without an end for an instant. Here it is one that still lasts.
+    let lasting =
+        |span: &FaultSpan| FaultSpan { end_ns: span.end_ns.or(Some(u64::MAX)), ..span.clone() };
+    let faults = &events.faults.iter().map(lasting).collect::<Vec<_>>();
     let effective = faults.iter().filter(|span| events.effective.contains(&span.id));
     let effects = effective.map(|span| (span.id, known::named_members(&span.target))).collect();
     let requests = Requests::default();

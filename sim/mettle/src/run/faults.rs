@@ -16,6 +16,7 @@ use mettle_world::stream::{FaultId, Streams};
 use mettle_world::trace::Kind;
 
 use super::Run;
+use super::state::State;
 use crate::node::Harness as _;
 use crate::planned_actions::{action_of, name_of};
 
@@ -147,12 +148,12 @@ impl Run {
         disk::hold(self, &self.world.disk, planned, resolved, fault).await;
     }
 
-    /// Corruption may be read long after its fault, so its effect is known only at the end.
-    pub(super) fn count_disk_effects(&self) {
+    /// Records the disk faults that have had an effect so far. Corruption may be read long after its fault.
+    pub(super) fn count_disk_effects(&self, state: &mut State) {
         for planned in &self.plan.faults {
             if matches!(&planned.fault, Fault::Disk(fault) if disk::has_effect(fault)(self.world.disk.effect(FaultId(planned.id))))
             {
-                self.had_effect(planned);
+                state.effective.insert(planned.id);
             }
         }
     }

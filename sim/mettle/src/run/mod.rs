@@ -156,7 +156,7 @@ impl Run {
         self.prepare(&with_holds);
         self.until_stop(&observation, self.stages(&with_holds)).await;
         self.report_panics();
-        self.count_disk_effects();
+        self.count_disk_effects(&mut self.state());
         self.collect_stacks();
         Member::all(self.plan.members).for_each(|member| self.complete_crash(member));
         let caught_panics = self.world.caught_panics();

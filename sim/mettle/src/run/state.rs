@@ -178,6 +178,9 @@ impl Run {
     /// Ends the run with a finding, unless the test allows or knows it, or the run has one already. Returns whether it
     /// does.
     pub(super) fn report(&self, state: &mut State, finding: Finding) -> bool {
+        if self.system.rules.known.is_some() {
+            self.count_disk_effects(state);
+        }
         let ends_run = !self.waives(state, &finding.checker)
             && state.findings.is_empty()
             && !state.counts_as_known(&self.system.rules, &self.plan, &finding);

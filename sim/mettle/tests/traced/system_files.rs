@@ -132,6 +132,27 @@ fn a_disk_error_explains_only_an_abort_that_announces_it() {
 }
 
 #[test(needs(PTRACE))]
+fn a_known_failure_can_require_a_disk_fault_that_still_lasts() {
+    let run = |name, length, code, part| {
+        let script = "exec 3>file 2>/dev/null; while echo >&3; do sleep 0.05; done; sleep 0.5; kill -SEGV $$";
+        let fault = format!(
+            "[[fault]]\nkind = 'write_error'\ntarget = 'm1'\nat = '100ms'\nfor = '{length}'"
+        );
+        let final_script = shell("[[script]]\nphase = 'final'", "true");
+        let tables = [&*shell("[[role]]", script), &final_script, &fault];
+        let project = Project::new(name, "", &tables);
+        let list = "[[failure]]\nname = 'crash'\ndiagnosis = 'd'\nreleases = ['1']\n[[failure.signature]]\n\
+             check = 'no_panic'\nmessage = 'm1 panicked: *'\n\
+             faults = [{ kind = 'write_error', effect = true, within = '100ms' }]";
+        std::fs::write(project.0.join("known.toml"), list).unwrap();
+        project.prints("run s.toml --known known.toml", code, &[part]);
+    };
+    // The node serves again, so the run has gone on after the match.
+    run("lasting", "800ms", 0, "1 restart");
+    run("ended", "200ms", 1, "no_panic");
+}
+
+#[test(needs(PTRACE))]
 fn a_setting_that_nothing_uses_is_an_error() {
     let script = shell("[[script]]\nphase = 'final'", "true {mdoe}");
     let project = Project::new("unused", "faults = []\nvariables.mode = 'a'", &[IDLE, &script]);
