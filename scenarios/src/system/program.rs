@@ -193,7 +193,7 @@ impl Program {
                 return Err(table.reject(
                     &given,
                     problem,
-                    "write a real path, absolute or relative to this file",
+                    "write a real path, absolute or relative to the file that you run",
                 ));
             }
             self.mounts.insert(simulated(table, path, &given)?, real);
@@ -246,7 +246,7 @@ impl Program {
             return Err(table.reject(
                 program,
                 problem,
-                "write a path that is absolute, or relative to this file",
+                "write a path that is absolute, or relative to the file that you run",
             ));
         }
         if path.is_absolute()
