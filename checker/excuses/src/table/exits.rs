@@ -55,7 +55,7 @@ excuses! {
     test "sim/faults/src/exits/disk_error.rs" a_disk_error_explains_only_a_message_that_reports_it;
 
     /// This process received EIO, and its fatal message says so.
-    EXIT_EIO: "exit_eio", Own, During, ["input/output error", " EIO"],
+    EXIT_EIO: "exit_eio", Own, During, ["input/output error", " EIO", "{error,eio}"],
     test "sim/faults/src/exits/disk_error.rs" a_disk_error_explains_only_a_message_that_reports_it;
 
     /// This process received EIO or ENOSPC, and its fatal message or its typed error reports a failed disk operation,

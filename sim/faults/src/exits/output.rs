@@ -115,8 +115,8 @@ impl Output {
             return;
         }
         self.panics.add(now_ns, line);
-        // Go's package `flag` prints its whole usage after the error.
-        let starts = ["fatal", "flag provided but not defined"];
+        // Go's package `flag` prints its whole usage after the error, and Erlang writes a crash dump.
+        let starts = ["fatal", "flag provided but not defined", "Kernel pid terminated"];
         let is_fatal = has_level(line, "fatal") || starts.iter().any(|it| begins_with(line, it));
         if is_fatal {
             self.fatal = Some((now_ns, summary(line)));

@@ -139,6 +139,15 @@ fn a_long_report_does_not_replace_the_error_just_before_it() {
 }
 
 #[test]
+fn erlang_gives_its_cause_before_its_crash_dump() {
+    let cause = "Kernel pid terminated (application_controller) ({badmatch,{error,eio}})";
+    let mut output = printed(&format!("{cause}\n"));
+    output.write(SECOND / 10, "Crash dump is being written to: erl_crash.dump...done\n");
+    assert_eq!(output.fatal_message(SECOND / 10, Some(1)).text, cause);
+    assert!(super::reported_disk_error(cause).is_some());
+}
+
+#[test]
 fn a_line_has_a_limit() {
     assert_eq!(printed(&"€".repeat(9000)).fatal_message(0, None).text.len(), 16_383);
 }
