@@ -1,0 +1,37 @@
+#!/usr/bin/env bash
+# Installs the six systems under `installed/`. Run it as root, with micromamba, mmdebstrap, umoci and pip.
+set -euo pipefail
+mkdir "$(dirname "$0")/installed"
+cd "$(dirname "$0")/installed"
+
+conda() { micromamba create --quiet --yes --channel conda-forge --prefix "$PWD/$1" "${@:2}"; }
+debian() {
+  mmdebstrap --quiet --variant=extract --include="$2,dash,coreutils,base-files,libc-bin" trixie "$1" \
+    "deb http://deb.debian.org/debian trixie main"
+}
+pack() {
+  umoci init --layout layout
+  umoci new --image layout:latest
+  umoci insert --image layout:latest "$1" /
+  umoci gc --layout layout
+  tar -cf "$1.tar" -C layout .
+  rm -r layout "$1"
+}
+
+pip install --quiet --target site pika==1.5.* pymongo==4.20.* pymysql==1.2.*
+conda garage garage=2.2.0
+conda mongodb mongodb=8.3.7
+conda nomad nomad=1.11.3
+
+conda mysql mysql-server=9.6.0
+echo "CREATE DATABASE test; CREATE TABLE test.lists (id int PRIMARY KEY, list text);
+CREATE USER test; GRANT ALL ON test.* TO test;" >mysql.sql
+mysql/bin/mysqld --no-defaults --initialize-insecure --user=root --datadir="$PWD/mysql-data" \
+  --innodb-redo-log-capacity=8M --init-file="$PWD/mysql.sql"
+
+debian dqlite go-dqlite
+pack dqlite
+
+debian rabbitmq bash,grep,hostname,mawk,procps,sed
+conda rabbitmq/opt/rabbitmq --relocate-prefix /opt/rabbitmq rabbitmq-server=4.2.5
+pack rabbitmq
