@@ -26,7 +26,6 @@ pub(crate) use follow::AcknowledgedChanges;
 #[cfg(madsim)]
 pub use follow::StoredLogs;
 pub use write::Write;
-#[cfg(madsim)]
 
 /// Creates a decoder that has read nothing.
 pub type NewDecoder = Arc<dyn Fn() -> Box<dyn WalDecoder> + Send + Sync>;
