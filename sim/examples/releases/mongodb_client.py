@@ -4,9 +4,9 @@ import sys
 from typing import Any
 
 from protocol import NoEffect, Request, serve
-from pymongo import MongoClient, WriteConcern
-from pymongo.errors import PyMongoError
-from pymongo.read_concern import ReadConcern
+from pymongo import MongoClient, WriteConcern  # type: ignore[import-not-found]
+from pymongo.errors import PyMongoError  # type: ignore[import-not-found]
+from pymongo.read_concern import ReadConcern  # type: ignore[import-not-found]
 
 NODES = ["m1", "m2", "m3"]
 

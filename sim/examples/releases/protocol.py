@@ -14,12 +14,13 @@ class NoEffect(Exception):
 
 def serve(perform: Callable[[Request], Any], *errors: type[Exception]) -> None:
     """Answers Mettle's requests. `errors` leave the outcome unknown."""
+    unknown: tuple[type[Exception], ...] = (OSError, *errors)
     for line in sys.stdin:
         request = json.loads(line)
         try:
             answer = {"ok": perform(request)}
         except NoEffect as error:
             answer = {"fail": str(error)}
-        except (OSError, *errors) as error:
+        except unknown as error:
             answer = {"unknown": repr(error)}
         print(json.dumps({"id": request["id"], **answer}), flush=True)

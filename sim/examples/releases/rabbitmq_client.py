@@ -3,7 +3,7 @@
 import sys
 from typing import Any
 
-import pika  # type: ignore[import-untyped]
+import pika  # type: ignore[import-not-found]
 from protocol import Request, serve
 
 QUEUE = "test"
