@@ -134,15 +134,15 @@ fn a_disk_error_explains_only_an_abort_that_announces_it() {
 #[test(needs(PTRACE))]
 fn a_known_failure_can_require_a_disk_fault_that_still_lasts() {
     let run = |name, length, code, part| {
-        let script = "exec 3>file 2>/dev/null; while echo >&3; do sleep 0.05; done; sleep 0.5; kill -SEGV $$";
+        let script = "exec 3>file 2>/dev/null; while echo >&3; do sleep 0.05; done; sleep 0.5; kill -ABRT $$";
         let fault = format!(
             "[[fault]]\nkind = 'write_error'\ntarget = 'm1'\nat = '100ms'\nfor = '{length}'"
         );
         let final_script = shell("[[script]]\nphase = 'final'", "true");
         let tables = [&*shell("[[role]]", script), &final_script, &fault];
         let project = Project::new(name, "", &tables);
-        let list = "[[failure]]\nname = 'crash'\ndiagnosis = 'd'\nreleases = ['1']\n[[failure.signature]]\n\
-             check = 'no_panic'\nmessage = 'm1 panicked: *'\n\
+        let list = "[[failure]]\nname = 'crash'\ndiagnosis = 'd'\nreleases = ['1.0.0']\n[[failure.signature]]\n\
+             check = 'no_panic'\nmessage = 'm1 panicked: the process aborted*'\n\
              faults = [{ kind = 'write_error', effect = true, within = '100ms' }]";
         std::fs::write(project.0.join("known.toml"), list).unwrap();
         project.prints("run s.toml --known known.toml", code, &[part]);
