@@ -3,10 +3,12 @@
 //! | module | purpose |
 //! |---|---|
 //! | `output` | finds the fatal message in a process's output |
+//! | `log_line` | reads the level and the message of a line |
 //! | `panics` | recognizes the panics and uncaught exceptions of each runtime |
 //! | `disk_error` | matches a message with the errors that the process has received |
 
 mod disk_error;
+mod log_line;
 mod output;
 mod panics;
 #[cfg(test)]

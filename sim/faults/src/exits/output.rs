@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use super::log_line::{self, begins_with, has_level, prefix, summary};
 use super::panics::Panics;
 
 /// Output that is older than this at an exit (ns) does not say why the process exits.
@@ -10,14 +11,10 @@ pub(super) const RECENT_NS: u64 = 1_000_000_000;
 const MESSAGE_NS: u64 = 50_000_000;
 /// The most lines in a message, without its stack.
 const MESSAGE_LINES: usize = 12;
-/// The levels of lines after which a process goes on. An orderly shutdown prints such lines after its cause.
-const MINOR_LEVELS: [&str; 7] = ["warn", "warning", "info", "debug", "note", "notice", "system"];
 /// The most lines of the level `panic` that are kept.
 const LOGGED_PANICS_MAX: usize = 8;
 /// The rest of a longer line is ignored.
 const LINE_BYTES_MAX: usize = 16 << 10;
-/// The beginning of a line, in which its level is looked for.
-const LEVEL_BYTES: usize = 160;
 
 /// How a process has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,39 +57,6 @@ pub struct Output {
     is_in_usage: bool,
 }
 
-/// Returns as much of `text` as fits in `bytes`.
-fn prefix(text: &str, bytes: usize) -> &str {
-    (0..=bytes.min(text.len())).rev().find_map(|end| text.get(..end)).unwrap_or_default()
-}
-
-/// Returns whether a line of a JSON, logfmt or plain log has this level.
-fn has_level(line: &str, level: &str) -> bool {
-    // MongoDB gives only the initial.
-    if let Some((_, severity)) = prefix(line, LEVEL_BYTES).split_once(r#"},"s":""#) {
-        return begins_with(severity, &level[..1]);
-    }
-    let Some(at) = prefix(line, LEVEL_BYTES).to_ascii_lowercase().find(level) else { return false };
-    let (before, rest) = line.split_at(at);
-    let is_word = rest.starts_with(&level.to_ascii_uppercase())
-        && !before.ends_with(|c: char| c.is_alphanumeric() || "-_".contains(c))
-        && !rest[level.len()..].starts_with(|c: char| c.is_alphanumeric() || c == '_');
-    let is_bracketed = before.ends_with('[') && rest[level.len()..].starts_with(']');
-    is_word || is_bracketed || before.ends_with("\"level\":\"") || before.ends_with("level=")
-}
-
-/// Returns the message and the error of a JSON log line, or else the whole line.
-fn summary(line: &str) -> String {
-    let json = serde_json::from_str::<serde_json::Value>(line).unwrap_or_default();
-    let keys = ["msg", "message", "error", "err"];
-    let fields = keys.iter().filter_map(|key| json[key].as_str().map(str::to_owned));
-    let fields: Vec<_> = fields.chain(json.get("attr").map(ToString::to_string)).collect();
-    if fields.is_empty() { line.trim().to_owned() } else { fields.join(": ") }
-}
-
-fn begins_with(line: &str, start: &str) -> bool {
-    line.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start))
-}
-
 impl Output {
     /// Adds what the process has written in one call, which need not be whole lines.
     pub fn write(&mut self, now_ns: u64, text: &str) {
@@ -115,24 +79,20 @@ impl Output {
             return;
         }
         self.panics.add(now_ns, line);
-        // Go's package `flag` prints its whole usage after the error, and Erlang writes a crash dump.
-        let starts = ["fatal", "flag provided but not defined", "Kernel pid terminated"];
-        let is_fatal = has_level(line, "fatal") || starts.iter().any(|it| begins_with(line, it));
+        let is_fatal = log_line::is_fatal(line);
         if is_fatal {
             self.fatal = Some((now_ns, summary(line)));
         } else if has_level(line, "panic") {
             self.logged_panics.truncate(LOGGED_PANICS_MAX - 1);
             self.logged_panics.push_front(summary(line));
         }
-        let is_frame =
-            ["at ", "... ", "File \""].iter().any(|it| line.trim_start().starts_with(it));
         // A parser of arguments may print its usage after any error of the program.
         let is_listing = line.starts_with([' ', '\t']) || line.ends_with(':');
         self.is_in_usage = begins_with(line, "usage:") || self.is_in_usage && is_listing;
-        if is_frame || self.is_in_usage {
+        if log_line::is_frame(line) || self.is_in_usage {
             return;
         }
-        let is_minor = !is_fatal && MINOR_LEVELS.iter().any(|level| has_level(line, level));
+        let is_minor = log_line::is_minor(line);
         self.minor = is_minor.then(|| (now_ns, line.to_owned()));
         if !is_minor {
             if self.last.len() == MESSAGE_LINES {
