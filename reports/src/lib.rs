@@ -17,6 +17,8 @@ pub mod checks;
 pub mod commands;
 #[doc(hidden)]
 pub mod excerpt;
+#[doc(hidden)]
+pub mod fatal_message;
 #[cfg(test)]
 mod fixture;
 pub mod guarantees;

@@ -15,6 +15,17 @@ pub enum Exit {
     Panicked(String, Arc<Backtrace>),
 }
 
+/// How the message of [`Exit::Panicked`] begins if SIGABRT has ended the process.
+pub(crate) const ABORTED: &str = "the process aborted";
+
+impl Exit {
+    /// Returns whether SIGABRT has ended the process.
+    #[doc(hidden)]
+    pub fn is_abort(&self) -> bool {
+        matches!(self, Exit::Panicked(message, _) if message.starts_with(ABORTED))
+    }
+}
+
 /// What a process wrote to its standard output or error in one call.
 #[derive(Clone, Debug)]
 pub struct LogLine {

@@ -33,9 +33,6 @@ pub(crate) const ALWAYS: &str = "always";
 /// Counts the `eventually` conditions and the agreements of `set_applied`. Their violations belong to `converge`.
 pub(crate) const EVENTUALLY: &str = "eventually";
 
-/// Precedes the cause of an exit in its finding, if the last output does not have that.
-pub(crate) const FATAL_MESSAGE: &str = "; its fatal message: ";
-
 /// The checks that a test or its system supplies.
 pub(crate) const OWN_CHECKS: [&str; 5] = [SCRIPT, FINAL_CHECK, INVARIANT, EVENTUALLY, ALWAYS];
 

@@ -5,7 +5,7 @@ use mettle_kernel::{ExitStatus, Kernel, Sys};
 use mettle_world::host::Host;
 
 use super::{end_with_escape, panic, shared_statics, threads, traced};
-use crate::outcome::Exit;
+use crate::outcome::{ABORTED, Exit};
 use crate::raw;
 
 /// Sends a signal from outside to the process on `host`. Returns whether there is one, or the reason for an escape.
@@ -44,7 +44,7 @@ pub(super) fn deliver(sys: &mut Sys) -> bool {
 pub(super) fn die_of(sys: &mut Sys, signal: i32) -> ! {
     panic::finish_panic(sys);
     if signal == libc::SIGABRT {
-        panic::crash(sys, "the process aborted".to_owned());
+        panic::crash(sys, ABORTED.to_owned());
     }
     if let Some((_, cause)) = raw::CRASHES.iter().find(|(crash, _)| *crash == signal) {
         panic::crash(sys, (*cause).to_owned());

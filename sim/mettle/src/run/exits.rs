@@ -1,10 +1,14 @@
 //! Checks that no process panics, and that each exit reports a fault that its own process has met.
 
+use std::backtrace::Backtrace;
+use std::sync::Arc;
+
 use mettle_excuses::Failure;
 use mettle_excuses::table::{EXIT_BUGGIFY, EXIT_DAMAGE, EXIT_FAILED_OPEN, EXIT_NO_SPACE};
 use mettle_faults::exits::{DiskError, Ending, FatalMessage, Output, reported_disk_error};
 use mettle_libc::{Event, Exit, ExitStatus};
 use mettle_plans::impairment::Impairment::{Inconsistent, NoSpace, ReadDamage, Wiped};
+use mettle_reports::fatal_message;
 use mettle_reports::timeline::Stop;
 use mettle_reports::verdict::Finding;
 use mettle_scenarios::fault::Fault;
@@ -19,13 +23,21 @@ use super::published::CHECKER;
 use super::{Run, State};
 use crate::history::quote;
 use crate::role::Main;
-use crate::rules::{FATAL_MESSAGE, NO_EXIT, NO_PANIC, violation};
+use crate::rules::{NO_EXIT, NO_PANIC, violation};
 use crate::scenario::probe;
 
 /// The time that a process gets to print the stack of a panic, before that ends the run (ns).
 const STACK_NS: u64 = 5 * MILLISECOND;
 
-const ABORTED: &str = "panicked: the process aborted";
+/// An exit for which no excuse has been sought yet.
+pub(super) struct UncheckedExit {
+    member: Member,
+    /// Its index among the timeline's stops.
+    stop: usize,
+    message: FatalMessage,
+    /// The stack of an abort that the process has announced.
+    abort: Option<Arc<Backtrace>>,
+}
 
 /// What can explain the exit of a node's latest process.
 #[derive(Default)]
@@ -44,6 +56,7 @@ pub(super) struct Process {
 impl Run {
     /// Handles what the kernel reports. It runs inside the kernel.
     pub(super) fn observe(&self, host: Host, happened: Result<Event, Exit>) {
+        let has_aborted = happened.as_ref().is_err_and(Exit::is_abort);
         let (mut reason, backtrace) = match (happened, host.member()) {
             (Ok(event), Some(member)) => return self.reach(probe(event), Some(member)),
             (Ok(_), None) => return,
@@ -73,11 +86,11 @@ impl Run {
         node.has_finished = self.system.rules.waived.contains(NO_EXIT)
             && self.world.exit_status(host) == Some(ExitStatus::Code(0));
         let mut message = self.fatal_message(&mut node.process, member, &reason);
-        let has_aborted = reason.starts_with(ABORTED) && self.is_command(member);
         if message.ending == Ending::Panic {
             reason = format!("panicked: {}", quote(&message.text));
             panic = Some(no_panic(&reason));
         } else if has_aborted
+            && self.is_command(member)
             && !node.stop.is_requested
             && let Some(announced) = node.process.output.announced_abort(at_ns)
         {
@@ -87,7 +100,9 @@ impl Run {
             if node.stop.is_requested {
                 return self.stopped(state, member, reason, message.text);
             }
-            state.unchecked_exits.push((member, state.timeline.stops.len(), message));
+            let stop = state.timeline.stops.len();
+            let abort = backtrace.clone();
+            state.unchecked_exits.push(UncheckedExit { member, stop, message, abort });
         }
         let explained = !panic.is_some_and(|panic| self.report(state, panic));
         if !explained {
@@ -237,21 +252,29 @@ impl Run {
     pub(super) async fn check_exits(self) {
         while self.until(u64::MAX, |state| !state.unchecked_exits.is_empty()).await {
             let state = &mut *self.state();
-            for (member, stop, message) in std::mem::take(&mut state.unchecked_exits) {
-                self.check_exit(state, member, stop, &message);
+            for exit in std::mem::take(&mut state.unchecked_exits) {
+                self.check_exit(state, exit);
             }
         }
     }
 
-    fn check_exit(&self, state: &mut State, member: Member, stop: usize, message: &FatalMessage) {
+    fn check_exit(&self, state: &mut State, exit: UncheckedExit) {
+        let UncheckedExit { member, stop, message, abort } = exit;
         if self.explains_exit(state, member, &message.text) {
             return;
         }
         let Stop { at_ns, reason, .. } = state.timeline.stops[stop].clone();
+        let quoted = quote(&message.text);
         if message.ending == Ending::LoggedPanic {
-            let reason = format!("{member} panicked: {}", quote(&message.text));
+            let reason = match abort {
+                Some(_) => format!("{member} {reason}{}", fatal_message::clause(&quoted)),
+                None => format!("{member} panicked: {quoted}"),
+            };
             let is_reported = self.report(state, violation(NO_PANIC, at_ns, None, reason));
             state.timeline.stops[stop].explained = !is_reported;
+            if is_reported && abort.is_some() {
+                state.stacks.panic = abort;
+            }
             return;
         }
         if self.waives(state, NO_EXIT) {
@@ -268,11 +291,7 @@ impl Run {
         // A usage text or a shutdown may follow the cause.
         let is_quoted =
             message.text.split(" | ").next().is_some_and(|cause| reason.contains(cause));
-        let cause = if is_quoted {
-            String::new()
-        } else {
-            format!("{FATAL_MESSAGE}{}", quote(&message.text))
-        };
+        let cause = if is_quoted { String::new() } else { fatal_message::clause(&quoted) };
         let reason = format!(
             "{member} exited: {}{cause}; {why}; `.allow_exits()` allows this",
             quote(&reason)

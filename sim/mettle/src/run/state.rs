@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use mettle_faults::exits::FatalMessage;
 use mettle_kernel::holds::Held;
 use mettle_libc::ExitStatus;
 use mettle_plans::impairment::Impairments;
@@ -18,6 +17,7 @@ use super::Run;
 use super::client_program::Mailbox;
 use super::crash_log::CrashLog;
 use super::errors::Service;
+use super::exits::UncheckedExit;
 use super::hangs::Pending;
 use super::lanes::{Step, Traffic};
 use super::nodes::NodeState;
@@ -95,7 +95,7 @@ pub(crate) struct State {
     pub(crate) service: Service,
     pub(super) pending: Pending,
     /// The exits that are still to be checked, with their indexes in the timeline.
-    pub(super) unchecked_exits: Vec<(Member, usize, FatalMessage)>,
+    pub(super) unchecked_exits: Vec<UncheckedExit>,
     pub(super) serving: Serving,
     pub(crate) restarts: u64,
     /// How often each probe was reached.

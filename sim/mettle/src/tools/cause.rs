@@ -1,8 +1,9 @@
 //! Tells failures apart by the error or the panic that they quote, which a finding's bucket mostly omits.
 
+use mettle_reports::fatal_message;
 use mettle_reports::verdict::{Bucket, Finding, Verdict};
 
-use crate::rules::{CONVERGE, FATAL_MESSAGE, GRACEFUL_STOP, NO_ERROR, NO_EXIT, NO_PANIC};
+use crate::rules::{CONVERGE, GRACEFUL_STOP, NO_ERROR, NO_EXIT, NO_PANIC};
 
 /// The number of words that are compared. Later ones tend to be data.
 const WORDS_MAX: usize = 24;
@@ -14,10 +15,9 @@ pub(super) fn quoted(finding: &Finding) -> Option<Bucket> {
         NO_ERROR if reason.starts_with("`open`") => reason,
         NO_ERROR => after_operation(reason.strip_prefix("a call failed: ")?)?,
         CONVERGE if reason.contains(" does not stay up: ") => reason,
-        NO_EXIT if finding.reason.contains(FATAL_MESSAGE) => {
-            finding.reason.split_once(FATAL_MESSAGE)?.1.split("; ").next()?
+        NO_PANIC | NO_EXIT | GRACEFUL_STOP => {
+            fatal_message::split(&finding.reason).map_or(reason, |(message, _)| message)
         }
-        NO_PANIC | NO_EXIT | GRACEFUL_STOP => reason,
         _ => return None,
     };
     let (places, rest): (Vec<_>, Vec<_>) =

@@ -125,10 +125,10 @@ fn a_disk_error_explains_only_an_abort_that_announces_it() {
     };
     run("announced", "echo write: EIO; echo FATAL stopping; kill -ABRT $$", 0, "exit_eio");
     run("unannounced", "echo write: EIO; kill -ABRT $$", 1, "no_panic");
-    run("other-cause", "echo FATAL no quorum; kill -ABRT $$", 1, "no_panic");
+    run("other-cause", "echo FATAL no quorum; kill -ABRT $$", 1, "the process aborted");
     run("segfault", "echo FATAL write: EIO; kill -SEGV $$", 1, "no_panic");
     let usage = "echo no quorum; echo usage: server; seq -f %9g 9; exit 1";
-    run("usage", usage, 1, "its fatal message: no quorum");
+    run("usage", usage, 1, "its fatal message: \"no quorum\"");
 }
 
 #[test(needs(PTRACE))]

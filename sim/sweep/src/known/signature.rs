@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use mettle_checker::anomaly;
 use mettle_checker::history::Record;
+use mettle_reports::fatal_message;
 use mettle_reports::timeline::FaultSpan;
 use mettle_reports::verdict::Finding;
 use mettle_scenarios::checks;
@@ -113,7 +114,7 @@ impl Signature {
             run.faults.iter().filter(lasts).any(|span| condition.holds(span, run, finding))
         };
         let is_met = self.check.split('|').any(|check| fits(check, checks::id(&finding.checker)))
-            && self.message.as_ref().is_none_or(|message| fits(message, &finding.reason))
+            && self.message.as_ref().is_none_or(|message| fits_reason(message, &finding.reason))
             && self.members.is_none_or(|members| members == run.plan.members)
             && self.min_members <= run.plan.members
             && self.earlier_faults().all(has_fired)
@@ -143,6 +144,12 @@ pub enum Extent {
     Violation,
     /// The store, so that any response may be wrong from this time on (ns).
     Store { since_ns: u64 },
+}
+
+/// A pattern need not allow for the fatal message, which the findings of release 906a7ad3 did not have.
+fn fits_reason(pattern: &str, reason: &str) -> bool {
+    fits(pattern, reason)
+        || fatal_message::split(reason).is_some_and(|(_, rest)| fits(pattern, &rest))
 }
 
 fn has_all(wanted: &[String], tags: &BTreeSet<String>) -> bool {

@@ -329,3 +329,21 @@ fn the_list_of_release_906a7ad3_still_matches() {
     };
     assert_eq!((name(&faults).as_deref(), name(&[])), (Some("wal-crc"), None));
 }
+
+#[test]
+fn a_message_fits_with_or_without_the_fatal_message() {
+    let clause = mettle_reports::fatal_message::clause("no quorum; giving up");
+    let finding = Finding {
+        verdict: Status::Broken,
+        checker: "no_panic".to_owned(),
+        reason: format!("m1 panicked: the process aborted{clause}"),
+        at_ns: None,
+        records: Vec::new(),
+    };
+    let fits = |message: &str| {
+        matches(&format!("check = 'no_panic'\nmessage = '{message}'"), &Server::Other, &finding)
+    };
+    assert!(fits("m1 panicked: the process aborted"));
+    assert!(fits("* aborted; its fatal message: *no quorum*"));
+    assert!(!fits("* aborted; its fatal message: *no space*"));
+}

@@ -18,7 +18,7 @@ use super::agenda::{self, Due};
 use super::messages::Inbox;
 use crate::backend::{DELAYS, LOOPS, READABLE, busy, inspect, lock, locked, output, threads};
 use crate::command::{Command, Server, WritableRoot};
-use crate::outcome::{Escape, Exit};
+use crate::outcome::{ABORTED, Escape, Exit};
 use crate::raw::{self, message};
 use crate::stack::ThreadStack;
 
@@ -228,7 +228,7 @@ impl Drop for Process {
 fn describe(inbox: &mut Inbox, status: ExitStatus) -> Result<(Exit, ExitStatus), String> {
     let (mut reason, has_crashed) = match status {
         ExitStatus::Code(code) => (format!("exited with code {code}"), false),
-        ExitStatus::Signal(libc::SIGABRT) => ("the process aborted".to_owned(), true),
+        ExitStatus::Signal(libc::SIGABRT) => (ABORTED.to_owned(), true),
         ExitStatus::Signal(number) => match raw::CRASHES.iter().find(|(it, _)| *it == number) {
             Some((_, cause)) => ((*cause).to_owned(), true),
             None => {
