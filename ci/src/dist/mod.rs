@@ -113,6 +113,12 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     let site = systems::install(root).ok_or("cannot install what the examples need")?;
     let redis = format!("mettle run ../examples/redis.toml --set site={}", site.display());
     let etcd = "mettle-sim run etcd/lost-delete --server /usr/bin/etcd --known etcd";
-    smoke_test::run(&scratch.join(NAME), &[(&redis, 0, "1 run"), (etcd, 0, "etcd/lost-delete")])?;
+    let commands = [
+        (redis.as_str(), 0, "1 run"),
+        (etcd, 0, "etcd/lost-delete"),
+        ("mettle init --model set", 0, "wrote system.toml"),
+        ("mettle run system.toml", 0, "1 run"),
+    ];
+    smoke_test::run(&scratch.join(NAME), &commands)?;
     fs::remove_dir_all(scratch).map_err(|cause| cause.to_string())
 }
