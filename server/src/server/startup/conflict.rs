@@ -72,20 +72,33 @@ impl Startup {
     }
 
     /// Returns a stranger whose cluster lists this member, with its reply and its list.
-    fn rival(&self) -> Option<(&Caller, &Reply, &Roster)> {
+    fn rival(&self) -> Option<(&Caller, &Reply, Roster)> {
         self.strangers().find_map(|caller| {
-            let (reply, roster) = self.peers.rosters().find(|(it, _)| it.from.url == caller.url)?;
+            let mut replies =
+                self.peers.replies.iter().filter(|reply| reply.from.url == caller.url);
+            let (reply, roster) = replies.find_map(|reply| Some((reply, self.list_in(reply)?)))?;
             let Identity { cluster_id, member_id } = caller.identity;
             let is_real = roster.cluster_id == cluster_id
-                && lists(roster, member_id)
+                && lists(&roster, member_id)
                 && roster.members.len() > 1;
             let is_rival = if cluster_id == self.record.identity.cluster_id {
-                self.overrules(caller, roster, reply.has_leader)
+                self.overrules(caller, &roster, reply.has_leader)
             } else {
                 reply.shares_token
             };
-            (is_real && is_rival && self.place_in(roster).is_some())
+            (is_real && is_rival && self.place_in(&roster).is_some())
                 .then_some((caller, reply, roster))
+        })
+    }
+
+    /// Returns a peer's member list. One that this member has rejected may already have stopped for lack of a quorum,
+    /// and then only its report has the list.
+    fn list_in(&self, reply: &Reply) -> Option<Roster> {
+        reply.roster.clone().or_else(|| {
+            let report = reply.report.as_ref()?;
+            let cluster_id = self.record.identity.cluster_id;
+            let is_forked = report.history.is_forked_from(&self.contents.data.history);
+            is_forked.then(|| Roster { cluster_id, members: report.members.clone() })
         })
     }
 
@@ -156,7 +169,7 @@ impl Startup {
 
     pub(super) fn start_unless_contradicted(&mut self) {
         let rival = self.rival().filter(|_| self.is_alone());
-        if let Some((_, reply, roster)) = rival.filter(|_| self.may_join())
+        if let Some((_, reply, roster)) = rival.as_ref().filter(|_| self.may_join())
             && let Some(identity) = self.place_in(roster)
         {
             let (members, has_leader) = (roster.members.clone(), reply.has_leader);

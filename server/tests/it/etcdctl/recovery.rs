@@ -17,8 +17,8 @@ fn start_first(cluster: &mut Cluster, flags: &[&str]) {
     cluster.start_member_with(0, &[&[alone.as_str()], flags].concat());
 }
 
-/// Grows a cluster from one member to `size`, and wipes the first. That takes a write alone before the others return.
-fn in_conflict(size: usize) -> Cluster {
+/// Grows a cluster from one member to `size`, and wipes the first. That takes a write alone, while the others are down.
+fn diverged(size: usize) -> Cluster {
     let mut cluster = Cluster::start(Binary::Mettled, 1);
     for _ in 1..size {
         join(&mut cluster, &[]);
@@ -30,6 +30,11 @@ fn in_conflict(size: usize) -> Cluster {
     cluster.wipe(0);
     start_first(&mut cluster, &[]);
     until(&cluster, 0, "put k own", "OK");
+    cluster
+}
+
+fn in_conflict(size: usize) -> Cluster {
+    let mut cluster = diverged(size);
     (1..size).for_each(|n| cluster.start_member(n));
     assert_conflict(&cluster);
     cluster
@@ -78,6 +83,17 @@ fn a_conflict_without_another_quorum_ends_when_a_peer_is_forced() {
     (0..2).for_each(|n| cluster.stop(n));
     cluster.start_member_with(1, &[FORCE]);
     until(&cluster, 1, "get k", "theirs");
+}
+
+#[test(needs(ETCDCTL), slow)]
+fn a_conflict_is_found_although_the_rejected_peer_already_waits() {
+    let mut cluster = diverged(2);
+    // On another port, the peer can dial the first member, which cannot ask it in return.
+    cluster.start_member_with(1, &["--listen-peer-urls=http://127.0.0.1:0"]);
+    logs(&cluster, 1, "so it cannot form a quorum");
+    cluster.kill(1);
+    cluster.start_member(1);
+    assert_conflict(&cluster);
 }
 
 #[test(needs(ETCDCTL), slow)]
