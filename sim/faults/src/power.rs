@@ -43,7 +43,9 @@ pub async fn power_loss(
     from_ns: Option<u64>,
     down_ns: u64,
 ) -> bool {
-    if !run.may_lose_power(planned, &resolved.group, down_ns) {
+    // `why` continues a run without its later faults. This one may have waited for its moment since before the fork.
+    let is_later = from_ns.is_none() && run.streams().has_forked(run.now_ns());
+    if is_later || !run.may_lose_power(planned, &resolved.group, down_ns) {
         return false;
     }
     let (id, mut down) = (FaultId(planned.id), Vec::new());
