@@ -44,6 +44,12 @@ fn target(arguments: &Arguments, option: &str, plan: &Plan) -> Result<Option<Tar
     target.map(Some).map_err(|error| Problem::Error(format!("in `--{option}`: {error}")))
 }
 
+/// Names the real files that a run has read, and that have changed since the report was written.
+fn changed_files(report: &Path, judged: &Judged) -> Option<String> {
+    let files = judged.executables.as_ref()?.changed_since(report)?;
+    Some(format!("these files differ: {files}"))
+}
+
 impl Runner {
     /// Says why a run is not the one that a report has recorded.
     fn difference(&self, report: &Path, recorded: &Verdict, judged: &Judged) -> String {
@@ -53,8 +59,7 @@ impl Runner {
             .ok()
             .and_then(|now| now.changes_since(report, tool));
         let mut causes = known.clone().unwrap_or_default();
-        let files = judged.executables.as_ref().and_then(|used| used.changed_since(report));
-        causes.extend(files.map(|files| format!("these files differ: {files}")));
+        causes.extend(changed_files(report, judged));
         causes.extend(
             (recorded.plan_hash != judged.verdict.plan_hash)
                 .then(|| "plan.json has changed".to_owned()),
@@ -117,7 +122,9 @@ impl Runner {
         }
         let is_same = judged.verdict.trace_hash == recorded.trace_hash;
         let run = if is_same {
-            format!("the same as recorded, with hash {}", recorded.trace_hash)
+            let files = changed_files(report, &judged).map(|files| format!(", although {files}"));
+            let files = files.unwrap_or_default();
+            format!("the same as recorded, with hash {}{files}", recorded.trace_hash)
         } else {
             format!("not the recorded one: {}", self.difference(report, &recorded, &judged))
         };
