@@ -203,6 +203,9 @@ impl Startup {
         let accepts = |it: &Reply| it.condition() == Condition::Serving && !self.is_foreign(it);
         match self.removed_by() {
             None if self.listed_responses().any(|(_, it)| accepts(it)) => {
+                // Before the boot, because a record of the removal with that boot would look like a new removal.
+                self.record.phase = Phase::Active;
+                self.save();
                 self.start_unless_contradicted();
             }
             by => self.exit(Exit::Removed(by.unwrap_or(self.id()))),
