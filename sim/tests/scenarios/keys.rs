@@ -14,7 +14,7 @@ const BASE: &str = "title = 't'\nwhy = 'w'\ncluster = { heartbeat = '30ms', elec
                     traffic = { duration = '2s', clients = 2 }\nfloor = { ok_operations = 0, faults_fired = 0 }";
 
 /// Keys without a row: labels, the seeds that CI passes, and the key on which every row depends.
-const WITHOUT_ROW: [&str; 4] = ["why", "fault.name", "seeds", "extends"];
+const WITHOUT_ROW: [&str; 5] = ["title", "why", "fault.name", "seeds", "extends"];
 
 /// Returns each context of the table with its changes.
 fn groups() -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use mettle_kinds::released::{CASES, RAFT_CORE};
 use mettle_observe::core_cases::CORE_CASES;
+use mettle_world::trace::Kind;
 
 use super::{Phase, Stage};
 use crate::context::RunContext;
@@ -32,6 +33,8 @@ fn play_all(run: &RunContext) {
                 break;
             }
         }
+        // The cases leave no other event, and the event hash must show if they do not repeat.
+        run.note(Kind::Note, format_args!("raft core: observed cases {examined:?}"));
         run.ledger.count("raft core: observed cases".to_owned(), examined.values().sum());
     }
 }
