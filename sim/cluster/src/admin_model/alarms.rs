@@ -12,7 +12,7 @@ use mettle_scenarios::checks;
 use super::{Calls, Case, Done, Request};
 use crate::excuse::deviation;
 
-/// The ids of members are hashes. A lower one is the operator's own, so no server disarms its alarm by itself.
+/// The ids of members are hashes. A lower one is the operator's own, so no server raises or disarms its alarm by itself.
 const FIRST_MEMBER_ID: u64 = 1 << 32;
 
 pub(super) fn check(calls: &Calls, records: &[Record], model: &Model) -> Vec<Case> {
@@ -62,16 +62,19 @@ fn certain_period(calls: &Calls, raise: &Done<'_>, alarm: &AlarmMember) -> Range
     let count = |request: Request, until_ns| {
         calls.possible(raise.call_ns..=until_ns).filter(|it| **it == request).count()
     };
+    let is_operators = alarm.member_id < FIRST_MEMBER_ID;
     let shows_it = |it: &Done<'_>| {
         *it.request == Request::ListAlarms
             && raise.precedes(it)
             && it.reply.alarms.contains(alarm)
             && count(Request::Raise(*alarm), it.return_ns) == 1
+            // After a disarm, a member that runs out of space raises the same alarm without a call.
+            && (is_operators || count(Request::Disarm(*alarm), it.return_ns) == 0)
     };
     let listed_ns = calls.done().rfind(shows_it).map_or(0, |it| it.call_ns);
     let disarm = calls.0.iter().find(|it| it.request == Request::Disarm(*alarm));
     let kept_ns = disarm.map_or(u64::MAX, |it| it.call_ns);
-    raise.return_ns..=listed_ns.max(if alarm.member_id < FIRST_MEMBER_ID { kept_ns } else { 0 })
+    raise.return_ns..=listed_ns.max(if is_operators { kept_ns } else { 0 })
 }
 
 /// NOSPACE forbids what may grow the store, and CORRUPT also deletes. With `nests`, a nested transaction counts too.

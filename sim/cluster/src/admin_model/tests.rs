@@ -96,6 +96,21 @@ fn an_alarm_forbids_puts_until_it_may_be_disarmed() {
 }
 
 #[test]
+fn a_listing_shows_that_a_members_alarm_lasted_unless_it_was_disarmed_before() {
+    let alarm = AlarmMember { member_id: u64::MAX, alarm: AlarmType::Nospace.into() };
+    let listing = (Request::ListAlarms, Some(Reply { alarms: vec![alarm], ..Reply::default() }));
+    let broken = |between| {
+        let calls = calls([done(Request::Raise(alarm)), done(between), listing.clone()]);
+        let put = Record::called(0, 1, 1, 14, history::Request::Put(PutRequest::default()));
+        let put = put.ok(17, Response::Put(PutResponse::default()));
+        failed(alarms::check(&calls, &[put], &three_members()))
+    };
+    let other = AlarmMember { member_id: u64::MAX - 1, ..alarm };
+    assert_eq!(broken(Request::Disarm(other)), [checks::NOSPACE]);
+    assert!(broken(Request::Disarm(alarm)).is_empty());
+}
+
+#[test]
 fn only_a_nested_put_may_pass_nospace() {
     let is_accepted = |kind: AlarmType, depth, version| {
         let alarm = AlarmMember { member_id: 7, alarm: kind.into() };
