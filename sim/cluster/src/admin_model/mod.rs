@@ -199,7 +199,8 @@ impl AdminHistory {
     }
 }
 
-fn epoch_of(model: &Model, member: Member) -> Option<usize> {
+/// Returns the current epoch, if there is one and the member is in it.
+pub(crate) fn epoch_of(model: &Model, member: Member) -> Option<usize> {
     model.epoch().filter(|_| !model.is_outside(member))
 }
 

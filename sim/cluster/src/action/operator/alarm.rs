@@ -13,6 +13,7 @@ use mettle_world::trace::Kind;
 use tonic::{Code, Status};
 
 use super::Operator;
+use crate::admin_model::epoch_of;
 use crate::generator::build::{put, txn};
 
 /// How long after a failed `Activate` call the alarm may still take effect (ns).
@@ -26,6 +27,8 @@ struct Alarm {
     id: u64,
     /// If `Activate` failed, the time until which it may still take effect (ns). 0 if it succeeded.
     lingers_until_ns: u64,
+    /// The epoch in which it was raised.
+    epoch: Option<usize>,
 }
 
 impl Alarm {
@@ -64,18 +67,19 @@ impl Operator {
 
     /// Raises an alarm for the member `id`. Returns `None` if the server does not implement alarms.
     async fn raise(&self, kind: AlarmType, at: Member, id: u64) -> Option<Alarm> {
+        let epoch = epoch_of(self.run.model(), at);
         let raised = self.client.alarm(at, AlarmAction::Activate, kind, id, SECOND).await;
         let lingers_until_ns = match raised {
             Ok(_) => 0,
             Err(status) if status.code() == Code::Unimplemented => return None,
             Err(_) => self.run.now_ns() + LINGERS_NS,
         };
-        Some(Alarm { kind, id, lingers_until_ns })
+        Some(Alarm { kind, id, lingers_until_ns, epoch })
     }
 
     /// Disarms an alarm, and retries until it cannot become active again. Gives up at the convergence deadline; the
     /// converge phase then checks whether the cluster serves.
-    async fn disarm(&self, Alarm { kind, id, lingers_until_ns }: Alarm) -> bool {
+    async fn disarm(&self, Alarm { kind, id, lingers_until_ns, .. }: Alarm) -> bool {
         let run = &self.run;
         let given_up_ns = run.spec.duration_ns + run.spec.converge_ns;
         for member in run.model().endpoints().into_iter().cycle() {
@@ -99,9 +103,21 @@ impl Operator {
         false
     }
 
+    /// Returns whether `at` is still in the alarm's epoch. Another one may have begun from data without the alarm.
+    fn must_have(&self, at: Member, alarm: Alarm) -> bool {
+        let model = self.run.model();
+        let is_same_epoch = alarm.epoch.is_some() && alarm.epoch == epoch_of(model, at);
+        if !is_same_epoch {
+            model.not_checked("whether an alarm lasts beyond its epoch".to_owned());
+        }
+        is_same_epoch
+    }
+
     /// Checks that `alarm` is still active after the alarm for the id `disarmed` was disarmed.
     async fn check_still_raised(&mut self, at: Member, alarm: Alarm, disarmed: u64) {
-        if let Some(is_listed) = self.lists(at, alarm).await {
+        if let Some(is_listed) = self.lists(at, alarm).await
+            && self.must_have(at, alarm)
+        {
             let id = alarm.id;
             let reason = format!(
                 "{at} no longer lists the alarm for {id:016x}, but only the alarm for {disarmed:016x} was disarmed"
@@ -115,14 +131,17 @@ impl Operator {
 
     /// Checks that an active alarm appears in the unfiltered alarm list and in `Status`, but not under another type.
     #[cfg(madsim)]
-    async fn check_alarm_type(&self, at: Member, Alarm { kind, id, .. }: Alarm) {
+    async fn check_alarm_type(&self, at: Member, alarm: Alarm) {
+        let Alarm { kind, id, .. } = alarm;
         let (run, boot_number) = (&self.run, self.run.cluster.boot_number(at));
         let other =
             if kind == AlarmType::Nospace { AlarmType::Corrupt } else { AlarmType::Nospace };
         for query in [other, AlarmType::None] {
             let response = self.client.alarm(at, AlarmAction::Get, query, 0, SECOND).await;
-            let Ok(response) = response else { return };
-            let own = response.alarms.iter().filter(|alarm| alarm.member_id == id);
+            let Some(response) = response.ok().filter(|_| self.must_have(at, alarm)) else {
+                return;
+            };
+            let own = response.alarms.iter().filter(|listed| listed.member_id == id);
             let kinds: Vec<AlarmType> =
                 own.map(mettle_api::etcdserverpb::AlarmMember::alarm).collect();
             let is_expected = kinds.iter().eq((query == AlarmType::None).then_some(&kind));
