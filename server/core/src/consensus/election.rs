@@ -124,6 +124,7 @@ impl Core {
         let is_free = term > self.term || self.may_vote_for(from);
         if is_free && self.log.is_covered_by(last_index, last_term) {
             self.send_in_term(from, term, MessageBody::PreVoteResponse { granted: true });
+            self.on_pre_vote_granted(from);
             self.yield_election(from, last_index, last_term);
         } else {
             self.arbiter.is_needed |= is_free;

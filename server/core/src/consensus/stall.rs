@@ -13,11 +13,13 @@
 //!
 //! **Elections on slow disks.** A vote is sent only once it is durable, and the voter's election timer restarts at that
 //! point. A candidate extends its timeout according to how long its own vote took to persist, since the other votes
-//! probably take as long. The first vote from another member caps the extension at the time that vote took.
+//! probably take as long. The first vote from another member caps the extension at the time that vote took. A voter
+//! ignores pre-votes during its fsync. If that took an election timeout, it then favours the first rival that asks,
+//! because all who have waited would otherwise become candidates at once, and split the vote in every term.
 
 use super::core::{Core, RoleState};
 use super::progress::{Progress, ProgressState};
-use super::types::{AppendToken, Index, Message, MessageBody, NodeId};
+use super::types::{AppendToken, Index, Message, MessageBody, NodeId, Term};
 use crate::{planted, probe};
 
 /// The longest time that a leader's disk may lag behind a quorum, in election timeouts. Also the minimum interval
@@ -35,6 +37,10 @@ pub(super) struct Stall {
     behind_ticks: u32,
     /// Extension of a candidate's election timeout, in ticks: twice the time its own vote took to persist.
     pub(super) extension_ticks: u32,
+    /// The term in which a vote for another member took an election timeout to persist, until a rival is favoured.
+    slow_vote_term: Option<Term>,
+    /// The only rival whose pre-vote is answered, and for how many more ticks.
+    favoured: Option<(NodeId, u32)>,
     /// Applied index at the previous tick.
     applied: Index,
     /// Consecutive ticks during which the state machine had entries to apply but made no progress.
@@ -48,6 +54,8 @@ pub(super) struct Stall {
 impl Core {
     /// Updates the disk stall timers on a tick. A leader steps down if its disk has lagged behind a quorum too long.
     pub(super) fn check_disk_stall(&mut self) {
+        self.stall.favoured =
+            self.stall.favoured.and_then(|(rival, ticks)| Some((rival, ticks.checked_sub(1)?)));
         let oldest = self.outbox.in_flight.front().map(|(token, _)| *token);
         let has_progressed = oldest != self.stall.oldest;
         // Bug: mistakes a continuously busy disk for a stalled one.
@@ -153,7 +161,15 @@ impl Core {
         } else {
             makes_wait
         };
-        self.is_vote_in_flight() || makes_wait && self.stall.extension_ticks > 0
+        let favours_another = self.stall.favoured.is_some_and(|(favoured, _)| favoured != rival);
+        self.is_vote_in_flight() || makes_wait && self.stall.extension_ticks > 0 || favours_another
+    }
+
+    /// Favours `rival` for an election timeout, if its pre-vote is the first that is granted after a slow vote.
+    pub(super) fn on_pre_vote_granted(&mut self, rival: NodeId) {
+        if self.stall.slow_vote_term.take() == Some(self.term) {
+            self.stall.favoured = Some((rival, self.config.election_timeout_ticks));
+        }
     }
 
     /// Caps the election timeout extension when another member's vote arrives, which shows how fast other disks are.
@@ -168,6 +184,9 @@ impl Core {
     pub(super) fn on_vote_durable(&mut self, vote: &Message) {
         if vote.term == self.term && self.leader == 0 {
             let taken_ticks = std::mem::take(&mut self.election_elapsed_ticks);
+            if vote.to != self.config.id && taken_ticks >= self.config.election_timeout_ticks {
+                self.stall.slow_vote_term = Some(self.term);
+            }
             // A member that has given up its candidacy waits for no votes.
             if vote.to == self.config.id && matches!(self.role_state, RoleState::Candidate { .. }) {
                 if taken_ticks > 0 {

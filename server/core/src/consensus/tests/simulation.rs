@@ -107,6 +107,14 @@ fn a_voter_unaware_of_its_promotion_does_not_block_elections() {
     play((setup, events));
 }
 
+/// Two of five disks are stalled and the others are slow, so both rivals need the pre-vote of the same voter.
+#[test]
+fn rivals_that_wait_for_one_slow_voter_do_not_split_every_vote() {
+    let case = Case::draw(670_879_972_514_363_897);
+    assert!(case.to_string().contains("[(0, DiskStalled), (4, DiskStalled)], sync_ticks: 25"));
+    case.play();
+}
+
 #[test]
 fn drawn_cases_pass() {
     for seed in 0..40 {
