@@ -307,11 +307,12 @@ impl Actor {
         let Some(since_ns) = self.policy_at(revision) else { return };
         let what = format!("delivery of revision {revision} to {what}");
         let mut attempt = self.attempt(&what, needs, since_ns);
-        // A stream outlives a change of password, so name the newest.
+        // A stream outlives a change of password, so name the newest that is certain. A pending one may be withdrawn.
         if let Some((user, version)) = &mut attempt.user {
             let setting = Setting::Password { user: *user };
             *version = self.run.recorder.access(|it| {
-                it.changes.iter().rfind(|it| it.setting == setting).map_or(0, |it| it.value)
+                let mut certain = it.changes.iter().filter(|change| change.return_ns.is_some());
+                certain.rfind(|change| change.setting == setting).map_or(0, |change| change.value)
             });
         }
         self.record(Topic::Request, attempt, &Ok(()));
