@@ -1,6 +1,7 @@
 //! Loses, damages or ages one of a stopped member's small files, or leaves it those of an earlier release.
 //!
-//! Each fact in them is stored twice, or can be had from the peers. So none of this changes the oracle's answer.
+//! Each fact in them is stored twice, or can be had from the peers. So none of this changes the oracle's answer. But an
+//! older record that calls the WAL an old copy must be believed, and only a leader can then bring the member back.
 
 use std::collections::BTreeMap;
 
@@ -87,13 +88,22 @@ impl Drill {
         let names: Vec<_> = files.keys().cloned().collect();
         let name = &names[self.faults.stream.below(names.len() as u64) as usize];
         let bytes = files.remove(name).unwrap_or_default();
-        let mut versions =
-            self.faults.earlier_files[&member].iter().filter_map(|earlier| earlier.get(name));
-        let older = versions.rfind(|older| **older != bytes).cloned();
+        let has_leader = self.has_leader();
+        let disowns_wal = |earlier: &Files| name == "identity" && earlier.contains_key("log.lost");
+        let earlier = self.faults.earlier_files[&member].iter().rfind(|earlier| {
+            earlier.get(name).is_some_and(|older| *older != bytes)
+                && (has_leader || !disowns_wal(earlier))
+        });
+        let older = earlier.map(|earlier| (earlier[name].clone(), disowns_wal(earlier)));
         let (fault, replacement) = match (self.faults.stream.below(4), older) {
             _ if bytes.is_empty() => ("no", None),
             (0, _) => ("no", None),
-            (1 | 2, Some(older)) => ("an older", Some(older)),
+            (1 | 2, Some((older, is_wal_disowned))) => {
+                if is_wal_disowned {
+                    self.separate_from_checks(member);
+                }
+                ("an older", Some(older))
+            }
             (1, None) => ("a truncated", Some(bytes[..bytes.len() / 2].to_vec())),
             _ => {
                 let mut corrupt = bytes;
