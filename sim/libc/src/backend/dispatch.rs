@@ -1,6 +1,5 @@
 //! Passes each system call to the kernel, and serves the kernel in return.
 
-use std::backtrace::Backtrace;
 use std::fs::File;
 use std::os::fd::AsRawFd;
 
@@ -9,19 +8,13 @@ use mettle_kernel::{
 };
 
 use super::{
-    HARNESS, end, end_with_escape, enter, output, panic, scheduler, shared_statics, signal,
-    threads, wakeups,
+    HARNESS, end_with_escape, enter, output, panic, scheduler, shared_statics, signal, threads,
+    wakeups,
 };
-use crate::outcome::Escape;
 use crate::raw;
 
 /// Serves a system call of `thread`. Returns its result, or a negated errno.
-pub(super) fn call(thread: Option<usize>, call: Call) -> isize {
-    let Some(thread) = thread else {
-        let reason = "a thread that `pthread_create` did not start runs outside the simulation";
-        let reason = unsupported::with_name(call.number, reason);
-        end(Err(Escape { backtrace: Some(Backtrace::force_capture()), ..Escape::new(reason) }));
-    };
+pub(super) fn call(thread: usize, call: Call) -> isize {
     let sys = &mut enter(thread);
     loop {
         panic::begin_call(sys, call.number);
@@ -60,6 +53,9 @@ fn serve(sys: &mut Sys, call: Call) -> Outcome {
         }
         libc::SYS_rt_sigaction if b != Arg::NULL => {
             return sys.serve(call).inspect(|_| shared_statics::note_action(sys, a.int()));
+        }
+        _ if raw::starts_thread(call) => {
+            return escape("a thread that `pthread_create` did not start needs `.isolated()`");
         }
         _ if is_pause(call) && raw::is_called_from(std::process::exit as *const ()) => {
             return escape(

@@ -1,4 +1,4 @@
-//! The seccomp filter: it passes the calls that only manage memory or start a thread, and traps all others.
+//! The seccomp filter: it passes the calls that only manage memory or start a simulated thread, and traps all others.
 
 use std::ffi::c_long;
 use std::io;
@@ -57,7 +57,7 @@ fn program() -> Vec<sock_filter> {
     program.extend([when(BPF_JEQ, libc::SYS_clone3 as u32, 1), unknown]);
     for (number, argument, test, value) in [
         (libc::SYS_mmap, 3, BPF_JSET, libc::MAP_ANONYMOUS),
-        (libc::SYS_clone, 0, BPF_JSET, libc::CLONE_THREAD),
+        (libc::SYS_clone, 5, BPF_JEQ, super::clone::MARK as i32),
         // The tracer's SIGSEGV handler asks this, before it passes a crash on to the handler in `fault`.
         (libc::SYS_prctl, 0, BPF_JEQ, libc::PR_GET_TSC),
     ] {

@@ -9,6 +9,7 @@
 //! allocator. The filter therefore passes the calls that an allocator makes.
 #![allow(unsafe_code, reason = "this module exists to contain it")]
 
+mod clone;
 mod fault;
 mod filter;
 mod gate;
@@ -22,6 +23,7 @@ mod unwind;
 
 use std::cell::Cell;
 
+pub(crate) use clone::starts_thread;
 pub(crate) use fault::{CRASHES, sample_running_thread, set_running};
 pub(crate) use gate::{
     Baton, die, forward, is_alive, is_nonblocking_pair, kill_process_after, real_thread_id,
@@ -47,7 +49,7 @@ thread_local! {
 /// The simulated kernel, as the boundary sees it. `thread` is the caller's id, and an error is an errno.
 pub(crate) struct Handlers {
     /// Serves a system call. Returns its result, or a negated errno.
-    pub(crate) call: fn(thread: Option<usize>, call: Call) -> isize,
+    pub(crate) call: fn(thread: usize, call: Call) -> isize,
     /// Registers a new thread. `start` creates it.
     pub(crate) create: fn(thread: usize, start: &mut Start<'_>) -> Result<(), i32>,
     /// Waits until the thread with this `pthread_t` has ended.

@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 use libc::{addrinfo, pthread_attr_t, pthread_t};
 
 use super::{
-    Baton, Call, THREAD, fault, forwarding, handlers, image, simulated, stack, trap, unwind,
+    Baton, Call, THREAD, clone, fault, forwarding, handlers, image, simulated, stack, trap, unwind,
 };
 
 /// Makes the linker keep this module's symbols.
@@ -225,12 +225,8 @@ unsafe extern "C" fn pthread_create(
             let enlarged = stack::enlarged(attributes);
             let has_reserve = enlarged.is_some();
             let new = Box::into_raw(Box::new(NewThread { id, baton, main, argument, has_reserve }));
-            match create(
-                handle,
-                enlarged.as_ref().map_or(attributes, std::ptr::from_ref),
-                adopt,
-                new.cast(),
-            ) {
+            let attributes = enlarged.as_ref().map_or(attributes, std::ptr::from_ref);
+            match clone::permitting(|| create(handle, attributes, adopt, new.cast())) {
                 0 => Ok((*handle, real_id(*handle))),
                 errno => Err(errno),
             }

@@ -3,7 +3,7 @@
 use std::ffi::{c_int, c_long, c_void};
 use std::io;
 
-use super::{Call, IS_FORWARDING, THREAD, fault, forward, forwarding, handlers, signal, stack};
+use super::{Call, clone, fault, forward, forwarding, handlers, signal, simulated, stack};
 
 pub(super) type Handler = unsafe extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void);
 
@@ -29,24 +29,28 @@ unsafe extern "C" fn handle(_: c_int, _: *mut libc::siginfo_t, context: *mut c_v
     unsafe {
         let registers = &mut (*context.cast::<libc::ucontext_t>()).uc_mcontext;
         let (number, args) = arguments(registers);
+        let call = Call::new(number, args);
+        if clone::is_permitted(call) {
+            return clone::repeat_with_mark(registers);
+        }
         let errno = *libc::__errno_location();
-        set_result(registers, serve(Call::new(number, args)));
+        set_result(registers, serve(call));
         *libc::__errno_location() = errno;
     }
 }
 
 /// Serves a call of a thread that has the filter.
 pub(super) fn serve(call: Call) -> isize {
-    let (thread, is_forwarding) = (THREAD.get(), IS_FORWARDING.get());
-    if call.number == libc::SYS_rt_sigprocmask && (is_forwarding || thread.is_none()) {
+    if let Some(thread) = simulated() {
+        return in_kernel(|| (handlers().call)(thread, call));
+    }
+    // The caller is the simulator itself, or a new thread that libc is still preparing.
+    if call.number == libc::SYS_rt_sigprocmask {
         // SIGSYS must never be blocked, so the real mask stays empty.
         let _ = call.args[2].write(0u64);
         return 0;
     }
-    if is_forwarding {
-        return forward(call);
-    }
-    in_kernel(|| (handlers().call)(thread, call))
+    if clone::starts_thread(call) { -libc::EPERM as isize } else { forward(call) }
 }
 
 /// Runs the simulated kernel on the stack of a simulated thread.

@@ -146,7 +146,8 @@ fn a_thread_that_bypasses_pthread_create() {
         unsafe { thrd_create(&mut 0, main, 0) };
         Ok(())
     });
-    error(sim, "a thread that `pthread_create` did not start");
+    // The error is the creator's, so the thread has never run.
+    error(sim, "m1: clone: a thread that `pthread_create` did not start");
 }
 
 #[test]
