@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use http::HeaderValue;
 use mettle_api::etcdserverpb as pb;
-use mettle_checker::access::{Attempt, Need, Setting};
+use mettle_checker::access::{Attempt, Change, Need, Setting};
 use mettle_checker::history::{LeaseGrantRequest, LeaseRequest, PutRequest, Request, Response};
 use mettle_platform::transport::Dial;
 use mettle_reports::timeline::Topic;
@@ -307,13 +307,10 @@ impl Actor {
         let Some(since_ns) = self.policy_at(revision) else { return };
         let what = format!("delivery of revision {revision} to {what}");
         let mut attempt = self.attempt(&what, needs, since_ns);
-        // A stream outlives a change of password, so name the newest that is certain. A pending one may be withdrawn.
+        // A stream outlives a change of password, so the one that it logged in with does not matter.
         if let Some((user, version)) = &mut attempt.user {
-            let setting = Setting::Password { user: *user };
-            *version = self.run.recorder.access(|it| {
-                let mut certain = it.changes.iter().filter(|change| change.return_ns.is_some());
-                certain.rfind(|change| change.setting == setting).map_or(0, |change| change.value)
-            });
+            *version =
+                self.run.recorder.access(|history| current_password(&history.changes, *user));
         }
         self.record(Topic::Request, attempt, &Ok(()));
     }
@@ -338,5 +335,57 @@ impl Actor {
     pub(super) async fn current_since(&self, before: Option<(u64, Dial)>) -> u64 {
         let Some((at_ns, dial)) = before.filter(|_| !self.client.is_indirect()) else { return 0 };
         if self.catch_up().await.is_some_and(|after| after.1 == dial) { at_ns } else { 0 }
+    }
+}
+
+/// Returns the user's newest acknowledged password. A pending change is withdrawn if it turns out not to have been sent.
+fn current_password(changes: &[Change], user: u8) -> u32 {
+    let mut acknowledged = changes.iter().filter(|change| change.return_ns.is_some());
+    let newest = acknowledged.rfind(|change| change.setting == Setting::Password { user });
+    newest.map_or(0, |change| change.value)
+}
+
+#[cfg(test)]
+mod tests {
+    use mettle_checker::Verdict;
+    use mettle_checker::access::{self, ALLOWED, AccessHistory, READ};
+
+    use super::*;
+
+    /// Returns the checks that fail for a delivery during a change of password, which is then withdrawn.
+    fn failed_checks(permission: u32) -> Vec<&'static str> {
+        let change = |setting, value, return_ns| Change { setting, value, call_ns: 1, return_ns };
+        let mut changes = vec![
+            change(Setting::Enabled, 1, Some(2)),
+            change(Setting::Role { user: 0, role: 0 }, 1, Some(2)),
+            change(Setting::Permission { role: 0, slot: 0 }, permission, Some(2)),
+            change(Setting::Password { user: 0 }, 1, Some(2)),
+            change(Setting::Password { user: 0 }, 2, None),
+        ];
+        let delivery = Attempt {
+            what: String::new(),
+            user: Some((0, current_password(&changes, 0))),
+            is_signed: false,
+            needs: vec![Need::Read(0)],
+            is_allowed: true,
+            since_ns: 3,
+            return_ns: 4,
+        };
+        changes.pop();
+        let history = AccessHistory { changes, attempts: vec![delivery], ..Default::default() };
+        let mut report = access::empty_report();
+        access::check(&history, &mut report);
+        report.checks.retain(|check| check.verdict != Verdict::Legal);
+        report.checks.iter().map(|check| check.name).collect()
+    }
+
+    #[test]
+    fn a_withdrawn_password_does_not_fail_a_delivery() {
+        assert_eq!(failed_checks(READ), [""; 0]);
+    }
+
+    #[test]
+    fn a_delivery_still_needs_its_permission() {
+        assert_eq!(failed_checks(0), [ALLOWED]);
     }
 }
