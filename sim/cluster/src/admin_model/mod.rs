@@ -195,13 +195,8 @@ impl AdminHistory {
         let history = AdminHistory::of(model);
         let calls = &mut history.calls().0;
         calls.push(Attempt { at, call_ns, request, ending: Ending::Unknown });
-        Some(Pending { model: model.clone(), index: calls.len() - 1, epoch: epoch_of(model, at) })
+        Some(Pending { model: model.clone(), index: calls.len() - 1, epoch: model.epoch_of(at) })
     }
-}
-
-/// Returns the current epoch, if there is one and the member is in it.
-pub(crate) fn epoch_of(model: &Model, member: Member) -> Option<usize> {
-    model.epoch().filter(|_| !model.is_outside(member))
 }
 
 impl Pending {
@@ -212,7 +207,7 @@ impl Pending {
             Versions::with(&self.model, |it| it.lowest().is_some_and(|it| it < LINEARIZABLE_LISTS))
         };
         call.ending =
-            match (result, self.epoch.filter(|it| Some(*it) == epoch_of(&self.model, call.at))) {
+            match (result, self.epoch.filter(|it| Some(*it) == self.model.epoch_of(call.at))) {
                 (Ok(_), _) if call.request == Request::List && is_local() => Ending::Unknown,
                 (Ok(reply), Some(epoch)) => Ending::Done { epoch, return_ns, reply },
                 (Err(status), _)

@@ -39,6 +39,11 @@ impl Model {
         self.outsiders().contains(&member)
     }
 
+    /// Returns the current epoch, if there is one and the member is in it.
+    pub fn epoch_of(&self, member: Member) -> Option<usize> {
+        self.epoch().filter(|_| !self.is_outside(member))
+    }
+
     /// Changes the current period of an outsider.
     pub fn update_outsider(&self, member: Member, change: impl FnOnce(&mut Outsider)) {
         let is_it = |it: &&mut Outsider| it.member == u64::from(member) && it.until_ns.is_none();

@@ -13,7 +13,6 @@ use mettle_world::trace::Kind;
 use tonic::{Code, Status};
 
 use super::Operator;
-use crate::admin_model::epoch_of;
 use crate::generator::build::{put, txn};
 
 /// How long after a failed `Activate` call the alarm may still take effect (ns).
@@ -67,7 +66,7 @@ impl Operator {
 
     /// Raises an alarm for the member `id`. Returns `None` if the server does not implement alarms.
     async fn raise(&self, kind: AlarmType, at: Member, id: u64) -> Option<Alarm> {
-        let epoch = epoch_of(self.run.model(), at);
+        let epoch = self.run.model().epoch_of(at);
         let raised = self.client.alarm(at, AlarmAction::Activate, kind, id, SECOND).await;
         let lingers_until_ns = match raised {
             Ok(_) => 0,
@@ -106,7 +105,7 @@ impl Operator {
     /// Returns whether `at` is still in the alarm's epoch. Another one may have begun from data without the alarm.
     fn must_have(&self, at: Member, alarm: Alarm) -> bool {
         let model = self.run.model();
-        let is_same_epoch = alarm.epoch.is_some() && alarm.epoch == epoch_of(model, at);
+        let is_same_epoch = alarm.epoch.is_some() && alarm.epoch == model.epoch_of(at);
         if !is_same_epoch {
             model.not_checked("whether an alarm lasts beyond its epoch".to_owned());
         }

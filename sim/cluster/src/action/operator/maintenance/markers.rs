@@ -192,7 +192,7 @@ impl Markers {
                 Box::pin(alarms::disarm_again(run, client, member, &error)).await;
             }
             let header = called.response()?.header()?;
-            let epoch = model.epoch().filter(|_| !model.is_outside(member));
+            let epoch = model.epoch_of(member);
             let entry = epoch.zip(run.observer.index_of(header.revision));
             let (cluster, is_inside) = (header.cluster_id, epoch.is_some());
             ack = Ack { cluster, is_inside, entry, return_ns: client.now_ns(), ..ack };
