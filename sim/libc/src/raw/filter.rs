@@ -55,9 +55,12 @@ fn program() -> Vec<sock_filter> {
     // The filter cannot read the flags of `clone3`. On this error, glibc falls back to `clone`.
     let unknown = decide(libc::SECCOMP_RET_ERRNO | libc::ENOSYS as u32);
     program.extend([when(BPF_JEQ, libc::SYS_clone3 as u32, 1), unknown]);
+    // `fork` does not set the sixth argument, so the mark of an earlier call could still be there.
+    program.extend([when(BPF_JEQ, libc::SYS_clone as u32, 6), load(ARGUMENTS_AT)]);
+    program.extend([when(BPF_JSET, libc::CLONE_THREAD as u32, 3), load(ARGUMENTS_AT + 8 * 5)]);
+    program.extend([when(BPF_JEQ, super::clone::MARK, 1), pass, trap]);
     for (number, argument, test, value) in [
         (libc::SYS_mmap, 3, BPF_JSET, libc::MAP_ANONYMOUS),
-        (libc::SYS_clone, 5, BPF_JEQ, super::clone::MARK as i32),
         // The tracer's SIGSEGV handler asks this, before it passes a crash on to the handler in `fault`.
         (libc::SYS_prctl, 0, BPF_JEQ, libc::PR_GET_TSC),
     ] {

@@ -44,6 +44,37 @@ fn a_global_pool_needs_isolation() {
     sim.isolated().run();
 }
 
+#[test(needs(PTRACE))]
+fn a_c11_thread_needs_isolation() {
+    let sim = program(1, &[], |node| {
+        node.publish("result", c11_thread_result());
+        Ok(())
+    })
+    .invariant("result", |all: &BTreeMap<u64, i32>| all.values().all(|result| *result == 7));
+    error(sim.clone(), &["`pthread_create` did not start needs `.isolated()`"]);
+    sim.isolated().twice().run();
+}
+
+#[allow(unsafe_code, reason = "calls libc")]
+fn c11_thread_result() -> i32 {
+    unsafe extern "C" {
+        fn thrd_create(thread: &mut libc::pthread_t, main: Main, argument: usize) -> i32;
+        fn thrd_join(thread: libc::pthread_t, result: &mut i32) -> i32;
+    }
+    type Main = extern "C" fn(usize) -> i32;
+    extern "C" fn main(argument: usize) -> i32 {
+        argument as i32
+    }
+    let mut thread = 0;
+    let mut result = 0;
+    // SAFETY: the signatures are those of C11, and only a thread that has started is joined.
+    unsafe {
+        assert_eq!(thrd_create(&mut thread, main, 7), 0);
+        assert_eq!(thrd_join(thread, &mut result), 0);
+    }
+    result
+}
+
 #[test]
 fn a_shared_channel_passes_with_a_warning() {
     let (sender, receiver) = mpsc::channel();
