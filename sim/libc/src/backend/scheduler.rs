@@ -9,7 +9,7 @@ use mettle_kernel::process::ThreadId;
 use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
 use mettle_kernel::{Kernel, Sys, unsupported};
 
-use super::{HARNESS, busy, inspect, panic, signal, threads, traced};
+use super::{HARNESS, inspect, panic, signal, threads, traced};
 use crate::raw;
 
 static NOW_NS: AtomicU64 = AtomicU64::new(0);
@@ -77,7 +77,6 @@ pub(super) fn suspend(sys: &mut Sys) {
         hand_over(sys, next);
         inspect::supply_stacks(sys);
     }
-    busy::runs(sys, sys.me);
     threads::resume(sys);
 }
 

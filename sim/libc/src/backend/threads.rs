@@ -9,7 +9,7 @@ use mettle_kernel::{ExitStatus, Kernel, Sys};
 use mettle_world::host::{self, ClientNumber, Host};
 
 use super::{
-    HARNESS, end_with_escape, lock, locked, output, panic, scheduler, shared_statics, signal,
+    HARNESS, busy, end_with_escape, lock, locked, output, panic, scheduler, shared_statics, signal,
     wakeups,
 };
 use crate::outcome::Exit;
@@ -99,6 +99,7 @@ pub(super) fn start(sys: &mut Sys) {
 
 /// Prepares a thread that was chosen to run.
 pub(super) fn resume(sys: &mut Sys) {
+    busy::runs(sys, sys.me);
     // Until a thread is really gone, libc may or may not reuse its stack, and addresses would differ between runs.
     if let Some(ended) = locked(&ENDING).take() {
         while raw::is_alive(ended) {}
