@@ -16,7 +16,7 @@ use mettle_scenarios::checks::id;
 use crate::checked;
 use crate::guarantees::is_observed;
 use crate::summary::{RunSummary, operation};
-use crate::verdict::{FaultCount, Finding, Status, TimelineEvent, Verdict};
+use crate::verdict::{DISK, FaultCount, Finding, Status, TimelineEvent, Verdict};
 
 /// How many lines of a finding's message are printed at most.
 const REASON_LINES: usize = 6;
@@ -119,13 +119,17 @@ pub fn render(summary: &RunSummary, options: &Options<'_>, screen: &Screen) -> S
     if let Some(server) = server {
         page.unwrapped("server", server);
     }
+    if let Some(disk) = verdict.unusual_disk() {
+        page.row(DISK, disk);
+    }
     let Some((first, further)) = verdict.findings.split_first() else {
         for (name, text) in checked::rows(verdict) {
             page.row(name, &text);
         }
         page.excused(verdict);
         page.not_checked(verdict, checked::GAPS_SHOWN, verbose);
-        page.further("note", verdict.other_notes(), if verbose { usize::MAX } else { FURTHER_MAX });
+        let notes = verdict.other_notes().filter(|note| note.checker != DISK);
+        page.further("note", notes, if verbose { usize::MAX } else { FURTHER_MAX });
         page.figures(summary);
         page.report(summary);
         return page.text;

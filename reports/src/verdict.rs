@@ -18,6 +18,8 @@ pub const VERSION: u32 = 1;
 
 /// The `checker` of a [note](Verdict::notes) that says what the run did not check.
 pub const NOT_CHECKED: &str = "not_checked";
+/// The label of the note that the disks differed from those of today's Linux.
+pub const DISK: &str = "disk";
 
 /// Begins the [`NOT_CHECKED`] note with the history checker's skip counts, which almost every run has. Its `records`
 /// are the successful operations that were not checked at all.
@@ -206,6 +208,11 @@ impl Verdict {
     /// Returns how many of the successful operations were checked for linearizability, if the report says.
     pub fn checked_operations(&self) -> Option<u64> {
         self.seen.get(CHECKED_OPERATIONS).copied()
+    }
+
+    /// Returns how the disks differed from those of today's Linux, if they did.
+    pub fn unusual_disk(&self) -> Option<&str> {
+        self.notes.iter().find(|note| note.checker == DISK).map(|note| &*note.reason)
     }
 
     /// Returns the notes other than those of [`Verdict::not_checked`].

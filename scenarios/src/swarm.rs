@@ -64,6 +64,9 @@ settings! {
         /// Chance in 1000 that a run is short: faults end after about 5 s, times are a quarter as long, and there are
         /// frequent snapshots. No run is short if a `[[fault]]` may start after 20 s.
         short_permille: u32 = permille(0),
+        /// Whether half of the drawn `sync_error` faults have `cache = "dropped"`, which today's Linux does not do.
+        /// For `mettled`, they always have.
+        dropped_cache: bool = flag(false),
     }
 }
 
@@ -83,7 +86,7 @@ impl Swarm {
     }
 
     /// Returns whether `only` and `without` allow the fault named `word`.
-    pub(crate) fn draws(&self, word: &str) -> bool {
+    pub fn draws(&self, word: &str) -> bool {
         let has = |words: &[String]| words.iter().any(|one| one == word);
         // A maintenance action may discard data, so a swarm must ask for it.
         let is_default = self.only.is_empty()

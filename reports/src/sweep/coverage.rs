@@ -34,6 +34,9 @@ pub struct Coverage {
     pub(super) excuses: BTreeMap<String, u64>,
     /// How often each kind of fault was armed, fired, had an effect and was skipped.
     pub(super) faults: BTreeMap<String, [u64; 4]>,
+    /// The runs whose disks differed from those of today's Linux, by how they did.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    unusual_disks: BTreeMap<String, u64>,
     /// Cases by feature, then by fault family or second feature, then by check family.
     matrix: BTreeMap<String, BTreeMap<String, BTreeMap<String, u64>>>,
 }
@@ -59,6 +62,9 @@ impl Coverage {
         self.runs_not_fully_checked += u64::from(!subjects.is_empty());
         for subject in subjects {
             *self.not_checked.entry(subject.to_owned()).or_default() += 1;
+        }
+        if let Some(disk) = verdict.unusual_disk() {
+            *self.unusual_disks.entry(disk.to_owned()).or_default() += 1;
         }
         self.operations += ok + fail + unknown;
         verdict.excuses().into_iter().for_each(|(name, uses)| self.add_excuse(name, uses));
@@ -97,6 +103,9 @@ impl Coverage {
         self.runs_not_fully_checked += other.runs_not_fully_checked;
         for (subject, runs) in &other.not_checked {
             *self.not_checked.entry(subject.clone()).or_default() += runs;
+        }
+        for (disk, runs) in &other.unusual_disks {
+            *self.unusual_disks.entry(disk.clone()).or_default() += runs;
         }
         self.operations += other.operations;
         other.excuses.iter().for_each(|(name, uses)| self.add_excuse(name, *uses));
@@ -210,6 +219,9 @@ impl Coverage {
             lines.extend(largest.map(|(subject, runs)| {
                 format!("  in {}: {subject}", count(*runs as usize, "run"))
             }));
+        }
+        for (disk, runs) in &self.unusual_disks {
+            lines.push(format!("disk, in {}: {disk}", count(*runs as usize, "run")));
         }
         lines.extend(mettle_excuses::listed(&self.excuses).map(|it| format!("excused: {it}")));
         if !gaps.is_empty() {

@@ -142,10 +142,10 @@ impl FileClass {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailedSync {
-    /// The new data, until the machine reboots, as on ext4 and XFS.
+    /// The new data, until the machine reboots, as on today's Linux.
     #[default]
     Kept,
-    /// The old data, immediately, as on Btrfs.
+    /// The old data, immediately, as on btrfs before Linux 6.6.
     Dropped,
 }
 
@@ -177,6 +177,11 @@ pub(super) static FAMILY: Family = Family {
 };
 
 impl<T: Value> DiskFault<T> {
+    /// Returns whether the fault can make a sync fail.
+    pub fn fails_syncs(&self) -> bool {
+        matches!(self, DiskFault::SyncError { .. } | DiskFault::NoSpace { also: Allocation::Syncs })
+    }
+
     pub(super) fn kind(&self) -> &'static Kind {
         match self {
             DiskFault::ReadError { .. } => &kinds::READ_ERROR,

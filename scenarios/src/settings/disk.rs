@@ -1,4 +1,4 @@
-//! `[disk]`: disk latencies without faults, and what survives of unsynced sectors after a power loss.
+//! `[disk]`: disk latencies without faults, and what survives a power loss or a failed sync.
 
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +35,30 @@ settings! {
         record_ns as "per_record": T = draw(Draw::exactly(0)) => charge,
         /// CPU time for each event of a member's event loop.
         event_ns as "per_event": T = draw(Draw::exactly(0)) => charge,
+        /// What a later write saves of the data that a failed sync has left in the page cache: its whole `block` of
+        /// 4 KiB, as on Linux, or only its `sector`. `auto` is `block`, except for `mettled`, which must survive worse.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        writeback: Option<Writeback> = word(&WRITEBACKS, None),
+    }
+}
+
+/// What a later write saves of the data that a failed sync has left in the page cache. A plan that does not say has
+/// `Sector`, as all had before the setting existed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Writeback {
+    /// Each block that it touches.
+    Block,
+    /// Only the sectors that it touches.
+    Sector,
+}
+
+const WRITEBACKS: [(&str, Option<Writeback>); 3] =
+    [("auto", None), ("block", Some(Writeback::Block)), ("sector", Some(Writeback::Sector))];
+
+impl Drawn<Option<Writeback>> for Option<Writeback> {
+    fn drawn(&self, _: &'static str, _: &mut impl Random, _: &mut impl Keyed) -> Self {
+        *self
     }
 }
 

@@ -16,7 +16,7 @@ mod traffic;
 mod value;
 
 pub use cluster::{ClusterSettings, MEMBERS_MAX};
-pub use disk::{DiskSettings, Keep, TornFiles, Unsynced};
+pub use disk::{DiskSettings, Keep, TornFiles, Unsynced, Writeback};
 pub use floor::{Count, Floor, FloorRule};
 pub use latency::Latency;
 pub use limits::LimitSettings;

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use mettle_plans::planner::{rule_of, step_of};
+use mettle_libc::Event;
+use mettle_plans::planner::{failed_syncs, is_written, rule_of, step_of};
 use mettle_probes::hook::Kind;
-use mettle_scenarios::fault::{self, DiskFault, Fault, Group, Link, ProcessFault, Target, Trigger};
+use mettle_scenarios::fault::{DiskFault, Fault, Group, Link, ProcessFault, Target, Trigger};
 use mettle_scenarios::names::RoleTarget;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Floor;
@@ -14,7 +15,7 @@ use mettle_scenarios::{Loader, Plan, Scenario};
 use mettle_world::stream::Streams;
 use serde_json::Value;
 
-use crate::scenario::{NODES_MAX, PROBES, names_of, probes, require_topology};
+use crate::scenario::{NODES_MAX, PROBES, names_of, probe, probes, require_topology};
 use crate::schedule::{append_quiet, prepend_quiet, steady_ns};
 use crate::system::System;
 use crate::{Draw, Role, holds, planned_actions};
@@ -60,6 +61,9 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
         };
     }
     plan.faults.retain(|planned| is_named(scenario, planned));
+    failed_syncs::as_on_linux(&mut plan, scenario);
+    failed_syncs::add_series(&mut plan, scenario);
+    failed_syncs::aim_power_losses(&mut plan, scenario, probe(Event::SyncStarted));
     // Under heavy faults, one seed may achieve little. The summary checks the activity of all seeds together.
     let floor = &scenario.floor;
     let (ok_operations, faults_fired) =
@@ -125,13 +129,6 @@ fn is_named(scenario: &Scenario, planned: &PlannedFault) -> bool {
     let lists = |words: &[String]| words.iter().any(|word| word == planned.fault.word());
     scenario.swarm.as_ref().is_none_or(|swarm| lists(&swarm.only) && !lists(&swarm.without))
         || is_written(scenario, planned)
-}
-
-/// Returns whether a fault comes from a `[[fault]]` table.
-fn is_written(scenario: &Scenario, planned: &PlannedFault) -> bool {
-    let mut written = scenario.faults.iter().flat_map(fault::FaultRule::steps);
-    rule_of(planned.id) as usize <= scenario.faults.len()
-        || written.any(|rule| rule.id == Some(planned.id))
 }
 
 /// Draws the room on a full disk. It is log-uniform, so that it ends within a write of any size and makes that short.

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
 use mettle_kernel::HAS_SHARED_WAKEUP;
+use mettle_plans::planner::failed_syncs;
 use mettle_reports::verdict::{
     self, FaultCount, Finding, NOT_CHECKED, Operations, Status, Verdict,
 };
@@ -61,6 +62,8 @@ pub(crate) fn verdict(
     }
     findings.sort_by_key(|finding| (finding.verdict, finding.at_ns));
     let mut notes = notes(system, state);
+    let disk = failed_syncs::unlike_linux(plan, |id| state.effective.contains(&id));
+    notes.extend(disk.map(|it| inconclusive(verdict::DISK, it)));
     for finding in findings.iter_mut().chain(&mut notes).filter(|_| system.rules.settings.is_some())
     {
         finding.reason = with_keys(&finding.reason);
@@ -202,7 +205,7 @@ fn notes(system: &System, state: &State) -> Vec<Finding> {
     let guess = "no node has called `set_leader`, so the target `leader` meant any node";
     let guess = state.has_guessed_leader.then(|| inconclusive("faults", guess.to_owned()));
     let warning = "warning: the nodes share a thread pool or a channel, so work may run on the wrong machine: \
-                   use `.isolated()`, or `.allow_shared_wakeups()` if that is intended";
+                   remove `.single_process()`, or add `.allow_shared_wakeups()` if that is intended";
     let sharing = HAS_SHARED_WAKEUP.load(Ordering::Relaxed);
     guess
         .into_iter()

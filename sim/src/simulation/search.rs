@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
+use mettle_plans::planner::failed_syncs;
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::settings::Traffic;
 use mettle_scenarios::time::Draw;
@@ -77,7 +78,13 @@ fn first(
     {
         scenario.traffic.compact_every_ns = Draw::exactly(0);
     }
-    let plan = |seed| planner::plan(&scenario, seed, &[]);
+    let plan = |seed| {
+        let mut plan = planner::plan(&scenario, seed, &[]);
+        if !simulation.custom.is_mettle() {
+            failed_syncs::as_on_linux(&mut plan, &scenario);
+        }
+        plan
+    };
     let failure = |seed| {
         let verdict = parent::run(&RunJob::by(program, plan(seed))).verdict;
         (!verdict.as_ref().is_ok_and(|it| it.verdict == Status::Pass)).then_some((seed, verdict))

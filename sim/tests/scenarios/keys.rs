@@ -13,8 +13,10 @@ const TABLE: &str = include_str!("keys.txt");
 const BASE: &str = "title = 't'\nwhy = 'w'\ncluster = { heartbeat = '30ms', election = '150ms' }\n\
                     traffic = { duration = '2s', clients = 2 }\nfloor = { ok_operations = 0, faults_fired = 0 }";
 
-/// Keys without a row: labels, the seeds that CI passes, and the key on which every row depends.
-const WITHOUT_ROW: [&str; 5] = ["title", "why", "fault.name", "seeds", "extends"];
+/// Keys without a row: labels, the seeds that CI passes, the key on which every row depends, and those that are meant
+/// for other servers.
+const WITHOUT_ROW: [&str; 7] =
+    ["title", "why", "fault.name", "seeds", "extends", "disk.writeback", "swarm.dropped_cache"];
 
 /// Returns each context of the table with its changes.
 fn groups() -> impl Iterator<Item = (&'static str, Vec<&'static str>)> {

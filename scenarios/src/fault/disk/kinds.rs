@@ -63,7 +63,8 @@ pub(super) static WRITE_ERROR: Kind = Kind {
 pub(super) static SYNC_ERROR: Kind = Kind {
     word: "sync_error",
     is_abrupt: true,
-    about: "The next fdatasync fails with EIO, and the dirty pages are marked clean. With `sticky`, every one fails.",
+    about: "The next fdatasync fails with EIO, and the dirty pages are marked clean. With `sticky`, every one fails. \
+            The pages stay readable, as on Linux, unless `cache` is `dropped`.",
     read: |keys| {
         let words = [("kept", FailedSync::Kept), ("dropped", FailedSync::Dropped)];
         Ok(DiskFault::SyncError {

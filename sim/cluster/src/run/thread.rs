@@ -8,7 +8,7 @@ use madsim::runtime::{Handle, NodeHandle, Runtime};
 use mettle_observe::observer::Observer;
 use mettle_observe::server_log;
 use mettle_plans::fault_budget::FaultBudget;
-use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
+use mettle_plans::inject::config::{disk_config, net_config, place_in_regions, writeback};
 use mettle_reports::timeline::Stop;
 use mettle_spec::RunSpec;
 use mettle_world::environment::{Environment, EnvironmentConfig};
@@ -150,7 +150,7 @@ fn start(spec: Arc<RunSpec>, options: Options, workload_recorder: WorkloadRecord
     let (net, disk) = (net_config(spec.plan()), disk_config(spec.plan()));
     let config = EnvironmentConfig { net, disk, event_ns: spec.disk.event_ns };
     let mut environment = Environment::new(Streams::forked(spec.seed, fork), config, trace);
-    environment.disk.set_sector_bytes(spec.disk.unsynced.sector_bytes);
+    environment.disk.set_writeback(writeback(spec.plan()));
     environment.disk = environment.disk.clone().with_set_aside(target.set_aside_directory());
     target.prepare_machines(&mut environment);
     let observer = Observer::new(environment.clone(), &spec, target.observer_options(&spec));

@@ -69,6 +69,11 @@ pub trait Target: Send + Sync + 'static {
         Scope::Etcd
     }
 
+    /// Returns whether the server is any release of `mettled`, which must survive worse disks than those of Linux.
+    fn is_mettled(&self) -> bool {
+        false
+    }
+
     /// Returns the probes that a scenario may name.
     fn probes(&self) -> &'static [&'static str] {
         self.tools().probes()

@@ -7,9 +7,9 @@ use mettle_checker::display::time;
 use mettle_checker::history::{Outcome, Record};
 use mettle_excuses::{Excuse, Failure, table};
 use mettle_observe::model::{Impairment, Model};
-use mettle_plans::planner::{rule_of, step_of, unmet_need};
+use mettle_plans::planner::{failed_syncs, rule_of, step_of, unmet_need};
 use mettle_reports::timeline::Topic;
-use mettle_reports::verdict::{HISTORY_SKIPS, NOT_CHECKED, Status, Verdict};
+use mettle_reports::verdict::{DISK, HISTORY_SKIPS, NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::tape::Step;
 use mettle_world::member::Member;
@@ -179,6 +179,7 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
     let skipped = skipped_tests(run).filter(|_| verdict.verdict == Status::Pass);
     let note = |reason| finding(Status::Unknown, NOT_CHECKED, reason);
     verdict.notes.extend(model.unchecked().into_iter().chain(skipped).map(note));
+    verdict.notes.extend(unusual_disk(run).map(|it| finding(Status::Unknown, DISK, it)));
     verdict.seen.extend(model.seen());
     verdict.seen.extend(model.excuses().counters());
     let features = [
@@ -195,6 +196,13 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
     verdict.seen.extend(
         features.into_iter().filter(|it| it.1).map(|(name, _)| (format!("feature {name}"), 1)),
     );
+}
+
+/// Says how the disks differed from those of today's Linux. Those of `mettled` always may.
+fn unusual_disk(Finished { spec, outcome, target, .. }: Finished<'_>) -> Option<String> {
+    let counts = || spec.actions.iter().zip(&outcome.faults);
+    let had_effect = |id| counts().any(|(planned, count)| planned.id == id && count.effect > 0);
+    failed_syncs::unlike_linux(spec.plan(), had_effect).filter(|_| !target.is_mettled())
 }
 
 /// Lists the successful operations that belong to no epoch, as the records of the note that counts them.

@@ -66,6 +66,10 @@ impl Target for InProcess {
         }
     }
 
+    fn is_mettled(&self) -> bool {
+        self.0.is_mettle()
+    }
+
     fn probes(&self) -> &'static [&'static str] {
         self.0.system.probes()
     }

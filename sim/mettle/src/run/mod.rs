@@ -56,7 +56,7 @@ use std::time::Duration;
 
 use mettle_libc::{Config, Escape, LogLine, RealTimeLimit, Totals, World};
 use mettle_plans::fault_budget::FaultBudget;
-use mettle_plans::inject::config::{disk_config, net_config, place_in_regions};
+use mettle_plans::inject::config::{disk_config, net_config, place_in_regions, writeback};
 use mettle_scenarios::Plan;
 use mettle_sweep::child::{NOTICE, announce};
 use mettle_world::member::Member;
@@ -174,7 +174,7 @@ impl Run {
             held.list(holds::of_phase(with_holds, None));
         });
         place_in_regions(&self.plan, &self.world.net);
-        self.world.disk.set_sector_bytes(self.plan.disk.unsynced.sector_bytes);
+        self.world.disk.set_writeback(writeback(&self.plan));
         self.world.set_file_system(self.system.rules.file_system);
         let run = self.clone();
         self.world.observe(move |host, happened| run.observe(host, happened));

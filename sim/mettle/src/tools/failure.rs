@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use mettle_checker::display::time;
 use mettle_reports::excerpt::interleave;
-use mettle_reports::verdict::{Finding, Status, Verdict};
+use mettle_reports::verdict::{DISK, Finding, Status, Verdict};
 pub(super) use mettle_sweep::driver::EXIT_ERROR;
 use mettle_sweep::driver::Shrunk;
 use mettle_workloads::Tolerated;
@@ -123,7 +123,7 @@ pub(super) fn describe(
     let commands = commands(report);
     let notes = verdict.notes.iter().map(|it| (&*it.checker, it.reason.clone()));
     let notes: Vec<_> =
-        notes.filter(|(label, _)| [PROFILE, CPU, SHARING].contains(label)).collect();
+        notes.filter(|(label, _)| [DISK, PROFILE, CPU, SHARING].contains(label)).collect();
     let mut last = vec![
         ("report", report.join("index.html").display().to_string()),
         ("replay", commands.again),

@@ -1,9 +1,9 @@
 //! Configures the simulated network and disks from a plan.
 
 use mettle_scenarios::Plan;
-use mettle_scenarios::settings::{DiskSettings, NetworkSettings};
+use mettle_scenarios::settings::{DiskSettings, NetworkSettings, Writeback};
 
-use crate::disk::DiskConfig;
+use crate::disk::{self, DiskConfig};
 use crate::host::Host;
 use crate::member::Member;
 use crate::net::{NetConfig, NetHandle};
@@ -33,7 +33,17 @@ pub fn place_in_regions(plan: &Plan, net: &NetHandle) {
 
 /// Returns the behaviour of the disks when no fault is active.
 pub fn disk_config(plan: &Plan) -> DiskConfig {
-    let DiskSettings { read, write, sync, mib_ns, record_ns, event_ns: _, unsynced: _ } = plan.disk;
+    let DiskSettings { read, write, sync, mib_ns, record_ns, .. } = plan.disk;
     let (read, write, sync) = (read.into(), write.into(), sync.into());
     DiskConfig { read, write, sync, mib_ns, record_ns, ..DiskConfig::default() }
+}
+
+/// Returns how the plan's disks behave after a failed sync.
+pub fn writeback(plan: &Plan) -> disk::Writeback {
+    match plan.disk.writeback {
+        Some(Writeback::Block) => disk::Writeback::Blocks,
+        Some(Writeback::Sector) | None => {
+            disk::Writeback::Sectors(disk::SECTOR.max(plan.disk.unsynced.sector_bytes.into()))
+        }
+    }
 }

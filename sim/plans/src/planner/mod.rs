@@ -6,6 +6,7 @@
 
 mod capacity;
 mod directed;
+pub mod failed_syncs;
 mod fault_rules;
 mod quiet;
 mod scripted;
@@ -344,6 +345,13 @@ fn copies(fault: &PlannedFault, members: u32) -> u32 {
 /// Returns the number of the rule that generated the fault `id`, for any repetition and step.
 pub fn rule_of(id: u32) -> u32 {
     id % IDS_PER_STEP / IDS_PER_RULE
+}
+
+/// Returns whether a fault comes from a `[[fault]]` table, and not from the scenario's swarm.
+pub fn is_written(scenario: &Scenario, planned: &PlannedFault) -> bool {
+    let mut written = scenario.faults.iter().flat_map(FaultRule::steps);
+    rule_of(planned.id) as usize <= scenario.faults.len()
+        || written.any(|rule| rule.id == Some(planned.id))
 }
 
 /// Returns the position of the fault `id` among the steps of its rule, from 0.

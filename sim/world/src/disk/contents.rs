@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use super::SECTOR;
 use super::data::{Change, Data};
+use super::fault::Writeback;
 use super::file::FileClass;
 use super::inode::Inode;
 use super::sparse::{Extents, pieces, shift_keys, whole_pages};
+use super::{PAGE, SECTOR};
 use crate::stream::FaultId;
 
 /// A change to a file that has not been synced yet.
@@ -95,18 +96,17 @@ impl FileContents {
         self.cached.len()
     }
 
-    /// `sector_bytes` is the size of the device's sectors.
     pub(super) fn change(
         &mut self,
         ordinal: u64,
         issued_ns: u64,
         change: Change,
-        sector_bytes: u64,
+        writeback: Writeback,
     ) {
         self.cached.apply(&change);
         self.forgotten = false;
         self.was_emptied |= matches!(change, Change::SetLen(0));
-        let change = self.with_redirtied_bytes(change, sector_bytes);
+        let change = self.with_redirtied_bytes(change, writeback);
         if !self.damaged.is_empty() {
             self.replace_damage(&change);
         }
@@ -116,16 +116,18 @@ impl FileContents {
         self.unsynced.push_back(Unsynced { ordinal, issued_ns, change, writeback: None });
     }
 
-    /// Linux writes back whole sectors at least, so a write also saves what a failed sync left in them. Mettle's
-    /// server must not rely on that, so dense files are exempt.
-    fn with_redirtied_bytes(&self, change: Change, sector_bytes: u64) -> Change {
+    /// Widens a write to the units that it makes dirty, so that it also saves what a failed sync left in them.
+    fn with_redirtied_bytes(&self, change: Change, writeback: Writeback) -> Change {
         let is_write = matches!(&change, Change::Write { bytes, .. } if !bytes.is_empty());
-        if !(is_write && self.diverged && self.cached.sparse().is_some()) {
-            return change;
-        }
+        let unit = match writeback {
+            _ if !(is_write && self.diverged) => return change,
+            Writeback::Blocks => PAGE,
+            Writeback::Sectors(bytes) if self.cached.sparse().is_some() => bytes,
+            Writeback::Sectors(_) => return change,
+        };
         let Range { start, end } = change.replaced();
-        let sectors = start / sector_bytes * sector_bytes..end.next_multiple_of(sector_bytes);
-        Change::Write { offset: sectors.start, bytes: self.cached.read(sectors).into() }
+        let units = start / unit * unit..end.next_multiple_of(unit);
+        Change::Write { offset: units.start, bytes: self.cached.read(units).into() }
     }
 
     fn replace_damage(&mut self, change: &Change) {
@@ -205,10 +207,13 @@ impl FileContents {
 
     /// Models a failed sync that marks dirty pages clean: they stay cached but never become durable. Operations up to
     /// the ordinal `handed_over` are in the device's cache already, and stay unsynced.
-    pub(super) fn forget_unsynced(&mut self, handed_over: u64) {
-        let kept = self.unsynced.partition_point(|op| op.ordinal <= handed_over);
-        self.diverged |= kept < self.unsynced.len();
-        self.unsynced.truncate(kept);
+    pub(super) fn fail_sync(&mut self, handed_over: u64, writeback: Writeback) {
+        let is_journalled = |op: &Unsynced| {
+            writeback == Writeback::Blocks && !matches!(op.change, Change::Write { .. })
+        };
+        let before = self.unsynced.len();
+        self.unsynced.retain(|op| op.ordinal <= handed_over || is_journalled(op));
+        self.diverged |= self.unsynced.len() < before;
     }
 
     /// Reads the file from the device again: its durable bytes, and the operations that are still unsynced.
@@ -222,7 +227,8 @@ impl FileContents {
     /// Resets the cached bytes to the durable bytes.
     pub(super) fn drop_cache(&mut self) {
         self.tears.clear();
-        self.forget_unsynced(0);
+        self.diverged |= !self.unsynced.is_empty();
+        self.unsynced.clear();
         self.reload();
     }
 
@@ -265,16 +271,38 @@ pub(super) fn sectors(offset: u64, len: u64) -> impl Iterator<Item = Range<u64>>
 mod tests {
     use super::*;
 
+    fn write(offset: u64, bytes: &[u8]) -> Change {
+        Change::Write { offset, bytes: bytes.to_vec().into() }
+    }
+
+    /// Returns a file after a change whose sync has failed, and a write whose sync has succeeded.
+    fn after(failed: Change, later: Change, writeback: Writeback) -> FileContents {
+        let mut file = FileContents::new(FileClass::Wal, Data::Sparse(Box::default()));
+        file.change(1, 0, failed, writeback);
+        file.fail_sync(0, writeback);
+        file.change(2, 0, later, writeback);
+        file.sync(3);
+        file
+    }
+
     #[test]
-    fn an_append_saves_only_its_own_sector_of_a_failed_sync() {
-        let write = |offset, bytes: &[u8]| Change::Write { offset, bytes: bytes.to_vec().into() };
-        for (sector_bytes, durable) in [(SECTOR, b"\0\0cde"), (4096, b"abcde")] {
-            let mut file = FileContents::new(FileClass::Wal, Data::Sparse(Box::default()));
-            file.change(1, 0, write(SECTOR - 2, b"abcd"), sector_bytes);
-            file.forget_unsynced(0);
-            file.change(2, 0, write(SECTOR + 2, b"e"), sector_bytes);
-            file.sync(3);
-            assert_eq!(file.durable.read(SECTOR - 2..2 * SECTOR), durable);
+    fn an_append_saves_only_its_own_unit_of_a_failed_sync() {
+        for (writeback, boundary, durable) in [
+            (Writeback::Blocks, SECTOR, b"abcde"),
+            (Writeback::Blocks, PAGE, b"\0\0cde"),
+            (Writeback::Sectors(SECTOR), SECTOR, b"\0\0cde"),
+            (Writeback::Sectors(PAGE), SECTOR, b"abcde"),
+        ] {
+            let file = after(write(boundary - 2, b"abcd"), write(boundary + 2, b"e"), writeback);
+            assert_eq!(file.durable.read(boundary - 2..2 * PAGE), durable, "{writeback:?}");
+        }
+    }
+
+    #[test]
+    fn on_linux_a_failed_sync_loses_no_change_of_length() {
+        for (writeback, len) in [(Writeback::Blocks, 3 * PAGE), (Writeback::Sectors(PAGE), PAGE)] {
+            let file = after(Change::SetLen(3 * PAGE), write(0, b"a"), writeback);
+            assert_eq!(file.durable.len(), len, "{writeback:?}");
         }
     }
 }

@@ -10,10 +10,20 @@ use crate::stream::{FaultId, Stream};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FailedSync {
-    /// They are marked clean and stay readable until the machine restarts (ext4, xfs).
+    /// They are marked clean and stay readable until the machine restarts, as on today's Linux.
     Kept,
-    /// They are discarded, so reads immediately see the old content (btrfs).
+    /// They are discarded, so reads immediately see the old content, as on btrfs before Linux 6.6.
     Dropped,
+}
+
+/// What a later write saves of the data that a failed sync has left in the page cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Writeback {
+    /// Every block of 4 KiB that it touches, as on Linux. The failed sync loses only data: a journal keeps the rest.
+    Blocks,
+    /// Only the sectors that it touches, which have this many bytes; in a dense file, only its own bytes. The failed
+    /// sync also loses the file's truncations, holes and modes.
+    Sectors(u64),
 }
 
 /// A disk fault. Several can be active at once.

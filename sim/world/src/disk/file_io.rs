@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::SECTOR;
 use super::contents::{FileContents, sectors};
 use super::data::Change;
-use super::fault::{FailedSync, Landing};
+use super::fault::{FailedSync, Landing, Writeback};
 use super::file::{FileClass, FileId};
 use super::operation::{Caller, Completion, IoMode, Operation};
 use super::space::Allocation;
@@ -166,7 +166,7 @@ impl Volume {
             if self.flavor == Flavor::Memory {
                 contents.cached.apply(&change);
             } else {
-                contents.change(ordinal, at_ns, change, self.sector_bytes);
+                contents.change(ordinal, at_ns, change, self.writeback);
             }
         }
     }
@@ -222,7 +222,8 @@ impl Volume {
         Completion { result, due_ns }
     }
 
-    /// Simulates `POSIX_FADV_DONTNEED`: evicts the file from the page cache unless it has unsynced writes.
+    /// Simulates `POSIX_FADV_DONTNEED`: evicts the clean blocks of a file from the page cache. With
+    /// [`Writeback::Sectors`], it evicts nothing of a file that has unsynced changes.
     pub fn forget_cached(&mut self, caller: Caller, file: FileId) -> Result<()> {
         self.settle(caller.now_ns);
         self.check(caller.incarnation)?;
@@ -230,6 +231,8 @@ impl Volume {
         contents.forgotten = true;
         if contents.unsynced.is_empty() {
             contents.drop_cache();
+        } else if self.writeback == Writeback::Blocks {
+            contents.reload();
         }
         Ok(())
     }
@@ -238,7 +241,8 @@ impl Volume {
         let behaviour = self.failed_sync_behaviour(class);
         let Some(contents) = self.files.get_mut(&file) else { return };
         // Only a power loss takes the WAL bytes that an ignored sync acknowledged, so only that needs a witness.
-        contents.forget_unsynced(if class == FileClass::Wal { self.lied_up_to } else { 0 });
+        let handed_over = if class == FileClass::Wal { self.lied_up_to } else { 0 };
+        contents.fail_sync(handed_over, self.writeback);
         if behaviour == FailedSync::Dropped {
             contents.reload();
         }

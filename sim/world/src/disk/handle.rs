@@ -1,11 +1,11 @@
 //! The simulator's handle to all members' disks. It supplies the current time to each call.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 
 use super::{
     DiskConfig, DiskEffect, DiskFault, FileClass, PowerLoss, PowerLossEffect, Profile, Volume,
+    Writeback,
 };
 use crate::clock::Now;
 use crate::member::Member;
@@ -23,7 +23,7 @@ pub struct DiskHandle {
     profile: Profile,
     classify: fn(&str) -> FileClass,
     set_aside: Option<&'static str>,
-    sector_bytes: Arc<AtomicU64>,
+    writeback: Arc<Mutex<Writeback>>,
     volumes: Arc<Mutex<BTreeMap<Member, Arc<Mutex<Volume>>>>>,
 }
 
@@ -39,7 +39,7 @@ impl DiskHandle {
             profile: Profile::Posix,
             classify: FileClass::of,
             set_aside: None,
-            sector_bytes: Arc::new(super::SECTOR.into()),
+            writeback: Arc::new(Mutex::new(Writeback::Sectors(super::SECTOR))),
             volumes: Arc::default(),
         }
     }
@@ -64,10 +64,9 @@ impl DiskHandle {
         DiskHandle { set_aside: directory, ..self }
     }
 
-    /// Sets the sector size of the disks that are not in use yet. A write also saves what a failed sync left in its sectors.
-    #[doc(hidden)]
-    pub fn set_sector_bytes(&self, bytes: u32) {
-        self.sector_bytes.store(super::SECTOR.max(bytes.into()), Ordering::Relaxed);
+    /// Chooses how the disks that are not in use yet behave after a failed sync.
+    pub fn set_writeback(&self, writeback: Writeback) {
+        *self.writeback.lock().expect("writeback mutex poisoned") = writeback;
     }
 
     /// Returns the source of simulated time.
@@ -84,7 +83,7 @@ impl DiskHandle {
             let mut volume = Volume::new(member, self.streams, config, trace);
             (volume.profile, volume.classify) = (self.profile, self.classify);
             volume.set_aside = self.set_aside;
-            volume.sector_bytes = self.sector_bytes.load(Ordering::Relaxed);
+            volume.writeback = *self.writeback.lock().expect("writeback mutex poisoned");
             Arc::new(Mutex::new(if self.is_for_linux { volume.for_linux() } else { volume }))
         });
         Arc::clone(volume)

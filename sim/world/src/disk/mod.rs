@@ -74,7 +74,7 @@ pub use directory::Entry;
 #[cfg(not(feature = "platform"))]
 pub use directory::Open;
 pub use durable_view::DurableView;
-pub use fault::{DiskEffect, DiskFault, FailedSync};
+pub use fault::{DiskEffect, DiskFault, FailedSync, Writeback};
 pub use file::{FileClass, FileId};
 pub use handle::DiskHandle;
 pub use image::Image;

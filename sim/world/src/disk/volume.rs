@@ -78,8 +78,7 @@ pub struct Volume {
     pub(super) classify: fn(&str) -> FileClass,
     /// See [`DiskHandle::with_set_aside`](super::DiskHandle::with_set_aside).
     pub(super) set_aside: Option<&'static str>,
-    /// See [`DiskHandle::set_sector_bytes`](super::DiskHandle::set_sector_bytes).
-    pub(super) sector_bytes: u64,
+    pub(super) writeback: super::Writeback,
     pub(super) mirrors: BTreeMap<FileId, Arc<dyn Mirror>>,
     /// The time for timestamps, in nanoseconds since the Unix epoch.
     pub(super) wall_ns: i128,
@@ -150,7 +149,7 @@ impl Volume {
             profile: Profile::Posix,
             classify: FileClass::of,
             set_aside: None,
-            sector_bytes: super::SECTOR,
+            writeback: super::Writeback::Sectors(super::SECTOR),
             mirrors: BTreeMap::new(),
             wall_ns: Times::default().created,
             creator: [0; 2],

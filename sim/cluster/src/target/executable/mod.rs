@@ -32,7 +32,7 @@ use std::sync::Arc;
 use mettle_checker::history::Record;
 use mettle_kinds::{Requirement, UNDOCUMENTED};
 use mettle_observe::model::Model;
-use mettle_plans::planner;
+use mettle_plans::planner::{self, failed_syncs};
 use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::directed::{DirectedTest, Selection};
 use mettle_scenarios::planted::Plant;
@@ -95,6 +95,10 @@ impl Programs {
                 }
             }
         }
+        if !self.are_mettle() {
+            failed_syncs::as_on_linux(&mut plan, &fitted);
+            failed_syncs::aim_power_losses(&mut plan, &fitted, "kernel:sync_started");
+        }
         if let (Some(tests), Selection::Basic | Selection::All) =
             (&mut plan.directed_tests, &scenario.directed_tests)
         {
@@ -144,6 +148,10 @@ impl Target for Executable {
 
     fn scope(&self) -> Scope {
         if self.programs.are_one_mettled() { Scope::All } else { Scope::Executable }
+    }
+
+    fn is_mettled(&self) -> bool {
+        self.programs.are_mettle()
     }
 
     fn plan(&self, scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {

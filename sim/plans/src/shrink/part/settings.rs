@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use mettle_scenarios::Plan;
+use mettle_scenarios::settings::DiskSettings;
 
 use super::super::search::{Part, Smallest};
 use crate::planner;
@@ -43,7 +44,10 @@ const SETTINGS: [fn(&mut Plan, &Plan); 26] = [
     |plan, defaults| plan.cluster.clone_from(&defaults.cluster),
     |plan, defaults| plan.limits.clone_from(&defaults.limits),
     |plan, defaults| plan.network.clone_from(&defaults.network),
-    |plan, defaults| plan.disk.clone_from(&defaults.disk),
+    // The default `writeback` of a plan is harsher than Linux, and could bring in a failure of its own.
+    |plan, defaults| {
+        plan.disk = DiskSettings { writeback: plan.disk.writeback, ..defaults.disk.clone() };
+    },
     |plan, defaults| plan.disk.unsynced = defaults.disk.unsynced,
     |plan, defaults| plan.unrestricted = defaults.unrestricted,
     |plan, defaults| plan.traffic.key_space.clone_from(&defaults.traffic.key_space),
