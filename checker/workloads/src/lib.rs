@@ -1,4 +1,4 @@
-//! Checks the histories of Jepsen's workloads. None of these checks searches for an order of the operations.
+//! Checks the histories of Jepsen's workloads. Each check takes about linear time.
 //!
 //! `mettle` and `mettle-check` both push [`Operation`]s, in Jepsen's form, into a [`History`]. So a run and the file
 //! that it writes get the same verdict. `docs/models.md` has the rules of each [`Model`].
@@ -7,7 +7,9 @@
 mod bank;
 mod check;
 mod counter;
+mod faults;
 mod kafka;
+mod ledger;
 mod lock;
 mod model;
 mod operation;
@@ -24,7 +26,11 @@ pub use promises::Promises;
 pub use verdict::{Tolerated, Verdict, Violation};
 
 use check::Check;
+use faults::Faults;
 use promises::Tolerance;
+
+/// The `:f` of the entry of the nemesis in which a run's history has the [initial state](History::start_with).
+pub const INITIAL_STATE: &str = "initial-state";
 
 /// The operations of one run.
 #[derive(Debug)]
@@ -32,6 +38,7 @@ pub struct History {
     model: Model,
     check: Box<dyn Check>,
     crashes: Vec<Moment>,
+    faults: Faults,
 }
 
 impl History {
@@ -48,12 +55,12 @@ impl History {
             Model::Lock => Box::<lock::Lock>::default(),
             Model::Kafka => Box::<kafka::Kafka>::default(),
         };
-        History { model, check, crashes: Vec::new() }
+        History { model, check, crashes: Vec::new(), faults: Faults::default() }
     }
 
-    /// Returns the history of a bank whose accounts and total are known. Otherwise its first read gives them.
-    pub fn of_bank(accounts: u64, total: i64) -> History {
-        History { check: Box::new(bank::Bank::new(accounts, total)), ..History::new(Model::Bank) }
+    /// Sets the initial balances of a bank, in the form of a read. Otherwise it is checked from its first read on.
+    pub fn start_with(&mut self, state: &serde_json::Value) -> Result<(), String> {
+        self.check.start_with(state)
     }
 
     /// Returns the model.
@@ -69,6 +76,12 @@ impl History {
     /// Records a moment at which [recent writes may be lost](Promises::lost_writes_ns).
     pub fn push_crash(&mut self, at: Moment) {
         self.crashes.insert(self.crashes.partition_point(|crash| *crash < at), at);
+        self.push_fault(at, Some(at));
+    }
+
+    /// Records a fault, which may end the lease of a lock. One without an end lasts for ever.
+    pub fn push_fault(&mut self, start: Moment, end: Option<Moment>) {
+        self.faults.push(start, end);
     }
 
     /// Returns the transactions, if the model has those.
@@ -78,6 +91,6 @@ impl History {
 
     /// Compares the history with what the system promises.
     pub fn check(&self, promises: &Promises) -> Verdict {
-        self.check.verdict(Tolerance { promises, crashes: &self.crashes })
+        self.check.verdict(Tolerance { promises, crashes: &self.crashes, faults: &self.faults })
     }
 }

@@ -1,5 +1,6 @@
 //! What a system promises, and which missing writes that explains.
 
+use crate::faults::Faults;
 use crate::{Assumption, Level, Model, Moment};
 
 /// What a system promises. The default is the strongest promise of each model.
@@ -14,6 +15,10 @@ pub struct Promises {
     pub stale_reads_ns: Option<u64>,
     /// A crash may lose the writes that were acknowledged this long before it (ns).
     pub lost_writes_ns: Option<u64>,
+    /// The sum of a bank's balances.
+    pub total: Option<i64>,
+    /// Whether a bank lets transfers overdraw their accounts.
+    pub allows_negative_balances: bool,
 }
 
 impl Promises {
@@ -26,8 +31,13 @@ impl Promises {
     pub fn misfit(&self, model: Option<Model>) -> Option<(&'static str, &'static str)> {
         let has_reads =
             matches!(model, Some(Model::Set | Model::Log | Model::Map | Model::Counter));
-        if self.isolation.is_some() && !model.is_some_and(Model::is_transactional) {
-            Some(("isolation", "list-append and rw-register"))
+        let is_bank = model == Some(Model::Bank);
+        if self.isolation.is_some() && !is_bank && !model.is_some_and(Model::is_transactional) {
+            Some(("isolation", "list-append, rw-register and a bank"))
+        } else if self.total.is_some() && !is_bank {
+            Some(("total", "a bank"))
+        } else if self.allows_negative_balances && !is_bank {
+            Some(("negative-balances", "a bank"))
         } else if !self.assumptions.is_empty() && model != Some(Model::RwRegister) {
             Some(("assume", "rw-register"))
         } else if self.stale_reads_ns.is_some() && !has_reads {
@@ -40,11 +50,12 @@ impl Promises {
     }
 }
 
-/// The promises, with the crashes of one history.
+/// The promises, with the crashes and the faults of one history.
 #[derive(Clone, Copy)]
 pub(crate) struct Tolerance<'a> {
     pub(crate) promises: &'a Promises,
     pub(crate) crashes: &'a [Moment],
+    pub(crate) faults: &'a Faults,
 }
 
 impl Tolerance<'_> {

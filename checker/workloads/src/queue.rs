@@ -6,16 +6,74 @@ use crate::check::Check;
 use crate::operation::{Span, elements, text};
 use crate::promises::Tolerance;
 use crate::verdict::{Flaw, Flaws, UNREAD};
-use crate::{Operation, Outcome, Verdict};
+use crate::{Moment, Operation, Outcome, Verdict};
 
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     /// The enqueues and the successful dequeues of each value.
     values: BTreeMap<String, (Vec<Span>, Vec<Span>)>,
-    last_drain: Option<Span>,
-    /// The dequeues of unknown outcome, each of which may have taken one value.
-    unknown_dequeues: usize,
-    has_unknown_drain: bool,
+    drains: Vec<Span>,
+    /// The calls of the dequeues of unknown outcome, each of which may have taken one value.
+    unknown_dequeues: Vec<Moment>,
+    /// The call of the first drain of unknown outcome, which may have taken any number.
+    unknown_drain: Option<Moment>,
+}
+
+/// An acknowledged value that nobody got, with the first drain that had to return it.
+struct Missing<'a> {
+    value: &'a str,
+    enqueue: Span,
+    drain: Span,
+}
+
+impl Queue {
+    /// Returns the drains in the order of their calls, each with the first to end of it and the later ones.
+    fn first_drains(&self) -> Vec<(Moment, Span)> {
+        let mut drains: Vec<_> = self.drains.iter().map(|drain| (drain.call, *drain)).collect();
+        drains.sort_by_key(|(call, _)| *call);
+        for index in (1..drains.len()).rev() {
+            drains[index - 1].1 =
+                std::cmp::min_by_key(drains[index - 1].1, drains[index].1, |it| it.end);
+        }
+        drains
+    }
+
+    /// Reports the missing values, unless operations of unknown outcome that began in time can have taken them all.
+    fn judge(&self, mut missing: Vec<Missing<'_>>, flaws: &mut Flaws, verdict: &mut Verdict) {
+        let mut dequeues = self.unknown_dequeues.clone();
+        dequeues.sort_unstable();
+        let takers = |drain: &Span| dequeues.partition_point(|call| *call < drain.end);
+        missing.sort_by_key(|it| (it.drain.end, it.enqueue.id));
+        let unexplained =
+            || missing.iter().enumerate().filter(|(index, it)| takers(&it.drain) <= *index);
+        let may_be_drained =
+            |it: &Missing<'_>| self.unknown_drain.is_some_and(|call| call < it.drain.end);
+        let Some((last, _)) = unexplained().rfind(|(_, it)| !may_be_drained(it)) else {
+            verdict.skip(
+                "missing values that operations of unknown outcome may have taken",
+                missing.len(),
+            );
+            verdict.doubt = unexplained().next().map(|_| {
+                "acknowledged values are missing, and only a drain of unknown outcome can have taken them"
+            });
+            return;
+        };
+        let doubt = match takers(&missing[last].drain) {
+            0 => String::new(),
+            unknown => format!(
+                " (dequeues of unknown outcome explain at most {unknown} of the missing values)"
+            ),
+        };
+        for Missing { value, enqueue, drain } in &missing[..=last] {
+            let (enqueue, drain) = (enqueue.id, drain.id);
+            flaws.add(Flaw::Lost, value, || {
+                let sentence = format!(
+                    "#{enqueue} enqueued {value}, and #{drain} drained the queue without it{doubt}"
+                );
+                (sentence, vec![drain, enqueue])
+            });
+        }
+    }
 }
 
 impl Check for Queue {
@@ -28,15 +86,15 @@ impl Check for Queue {
             ("dequeue", Outcome::Committed) if !output.is_null() => {
                 delivered = std::slice::from_ref(output);
             }
-            ("dequeue", outcome) => {
-                self.unknown_dequeues += usize::from(outcome == Outcome::Unknown);
-            }
+            ("dequeue", Outcome::Unknown) => self.unknown_dequeues.push(span.call),
             ("drain", Outcome::Committed) => {
                 delivered = elements(output)?;
-                self.last_drain =
-                    self.last_drain.into_iter().chain([span]).max_by_key(|drain| drain.call);
+                self.drains.push(span);
             }
-            ("drain", outcome) => self.has_unknown_drain |= outcome == Outcome::Unknown,
+            ("drain", Outcome::Unknown) => {
+                self.unknown_drain = self.unknown_drain.into_iter().chain([span.call]).min();
+            }
+            ("dequeue" | "drain", _) => {}
             _ => return Err(operation.is_not("`enqueue`, `dequeue` and `drain`")),
         }
         for value in delivered {
@@ -48,11 +106,13 @@ impl Check for Queue {
     fn verdict(&self, tolerance: Tolerance<'_>) -> Verdict {
         let mut verdict = Verdict::default();
         let mut flaws = Flaws::default();
+        let drains = self.first_drains();
         let mut missing = Vec::new();
         let mut unread = 0;
         for (value, (enqueues, dequeues)) in &self.values {
-            let is_unexplained =
-                |dequeue: &&Span| !enqueues.iter().any(|enqueue| enqueue.may_precede(dequeue.end));
+            let attempts = enqueues.iter().filter(|enqueue| enqueue.outcome != Outcome::Aborted);
+            let first_call = attempts.clone().map(|enqueue| enqueue.call).min();
+            let is_unexplained = |dequeue: &&Span| first_call.is_none_or(|call| dequeue.end < call);
             if let Some(Span { id, .. }) = dequeues.iter().find(is_unexplained) {
                 flaws.add(Flaw::NeverWritten, value, || {
                     (
@@ -61,13 +121,14 @@ impl Check for Queue {
                     )
                 });
             }
-            let attempts =
-                enqueues.iter().filter(|enqueue| enqueue.outcome != Outcome::Aborted).count();
-            verdict.tolerated.redeliveries += dequeues.len().saturating_sub(attempts.max(1)) as u64;
-            let acknowledged =
-                enqueues.iter().filter(|enqueue| enqueue.outcome == Outcome::Committed);
-            for enqueue in acknowledged.skip(dequeues.len()) {
-                let Some(drain) = self.last_drain.filter(|drain| enqueue.end < drain.call) else {
+            verdict.tolerated.redeliveries +=
+                dequeues.len().saturating_sub(attempts.count().max(1)) as u64;
+            let mut acknowledged: Vec<Span> =
+                enqueues.iter().filter(|it| it.acknowledged().is_some()).copied().collect();
+            acknowledged.sort_by_key(|enqueue| enqueue.end);
+            for enqueue in acknowledged.into_iter().skip(dequeues.len()) {
+                let Some(&(_, drain)) = drains.get(drains.partition_point(|it| it.0 < enqueue.end))
+                else {
                     unread += 1;
                     continue;
                 };
@@ -76,34 +137,19 @@ impl Check for Queue {
                         verdict.tolerated.lost_writes += 1;
                         verdict.tolerated.lost_age_ns = verdict.tolerated.lost_age_ns.max(age_ns);
                     }
-                    None => missing.push((value, enqueue.id, drain.id)),
+                    None => missing.push(Missing { value, enqueue, drain }),
                 }
             }
         }
-        if self.has_unknown_drain || missing.len() <= self.unknown_dequeues {
-            verdict.skip(
-                "missing values that dequeues of unknown outcome may have taken",
-                missing.len(),
-            );
-            missing.clear();
-        }
-        missing.sort_unstable_by_key(|(_, enqueue, _)| *enqueue);
-        for (value, enqueue, drain) in missing {
-            flaws.add(Flaw::Lost, value, || {
-                let doubt = match self.unknown_dequeues {
-                    0 => String::new(),
-                    unknown => format!(" (dequeues of unknown outcome explain at most {unknown} of the missing values)"),
-                };
-                let sentence = format!("#{enqueue} enqueued {value}, and #{drain} drained the queue without it{doubt}");
-                (sentence, vec![drain, enqueue])
-            });
-        }
+        self.judge(missing, &mut flaws, &mut verdict);
         verdict.violation = flaws.into_violation();
         verdict.skip(UNREAD, unread);
-        if self.last_drain.is_none()
-            && self.values.values().all(|(_, dequeues)| dequeues.is_empty())
-        {
+        if drains.is_empty() && self.values.values().all(|(_, dequeues)| dequeues.is_empty()) {
             verdict.doubt = Some("nothing was dequeued or drained, so nothing was checked");
+        } else if drains.is_empty() && unread > self.unknown_dequeues.len() {
+            verdict.doubt = Some(
+                "acknowledged values were never delivered, and no drain shows whether they are lost",
+            );
         }
         verdict
     }

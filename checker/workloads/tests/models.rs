@@ -7,9 +7,10 @@ use mettle_workloads::{History, Model, Moment, Operation, Outcome, Promises, Ver
 
 const SECOND: u64 = 1_000_000_000;
 
-/// Checks operations that are separated by `;`, and begin a second apart. Each is `crash`, or has the form
+/// Checks operations that are separated by `;`, and begin `step_ns` apart. Each is `crash`, or has the form
 /// `FUNCTION INPUT [OUTPUT | fail | unknown] [CLIENT]`. The promises are in seconds.
-fn verdict(
+fn verdict_at(
+    step_ns: u64,
     model: Model,
     stale: Option<u64>,
     lost: Option<u64>,
@@ -18,7 +19,7 @@ fn verdict(
     let mut history = History::new(model);
     for (id, line) in (0..).zip(text.split(';')) {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let moment = |order| Moment { order, ns: id * SECOND };
+        let moment = |order| Moment { order, ns: id * step_ns };
         if words == ["crash"] {
             history.push_crash(moment(2 * id));
             continue;
@@ -44,7 +45,7 @@ fn verdict(
 
 /// Returns the violation, the doubt, or else what was tolerated.
 fn result(model: Model, stale: Option<u64>, lost: Option<u64>, text: &str) -> String {
-    match verdict(model, stale, lost, text) {
+    match verdict_at(SECOND, model, stale, lost, text) {
         Err(error) => error,
         Ok(Verdict { violation: Some(violation), .. }) => violation.reason,
         Ok(Verdict { doubt: Some(doubt), .. }) => doubt.to_owned(),
@@ -136,31 +137,71 @@ fn a_weaker_promise_is_measured_and_has_a_limit() {
 }
 
 #[test]
-fn a_counter_lies_within_its_bounds() {
+fn a_counter_is_the_sum_of_its_adds() {
     expect(
         Counter,
         &[
             ("add 1; add 2 unknown; add 4 fail; read - 1; read - 3", PASS),
             ("add 1; add 4 fail; read - 5", "; duplicated or never written: 4"),
-            ("add 3; read - 1", "; lost or missed: 2"),
+            ("add 3; read - 1", "3 had been acknowledged; lost: 2"),
+            ("add 3; read - 0; read - 3", "; the read is stale, and missed: 3"),
+            ("add 5 unknown; read - 5; read - 0", "#1 had read 5; lost: 5"),
+            ("add 5 unknown; read - 5; add 1; read - 5", "1 more had been acknowledged; lost: 1"),
+            ("add 5 unknown; read - 0; add 1; read - 6", PASS),
+            ("add 5 unknown; read - 2", "no order of the operations between them leads there"),
+            ("add 1", "nothing was checked"),
             ("add -1", "from 0 up"),
+        ],
+    );
+    let lost_late = "add 5; crash; read - 5; read - 0";
+    assert!(result(Counter, None, Some(9), lost_late).ends_with("#2 had read 5; lost: 5"));
+    let lost_at_second_crash = "add 5; crash; read - 5; crash; read - 0";
+    assert!(result(Counter, None, Some(3), lost_at_second_crash).starts_with("pass: 5 lost"));
+}
+
+#[test]
+fn a_bank_keeps_its_money() {
+    let after = |read: &str| {
+        format!(r#"read - [5,5]; transfer {{"from":0,"to":1,"amount":5}}; read - {read}"#)
+    };
+    expect(
+        Bank,
+        &[
+            (&after(r#"{"0":0,"1":10}"#), PASS),
+            (&after(r#"{"1":10}"#), PASS),
+            (&after("[5,4]"), "9 instead of 10; lost: 1; wrong reads: 1 of 2"),
+            (&after("[11,-1]"), "overdraws account 1; wrong reads: 1 of 2"),
+            (&after("[10,null]"), "; lost: 1; wrong reads: 1 of 2"),
+            (&after("[10]"), "; lost: 1; wrong reads: 1 of 2"),
+            (&after("[5,5,0]"), "; never written: 2; wrong reads: 1 of 2"),
+            (
+                "read - [4,5]; read - [5,5]; read - [5,5]",
+                "9 instead of 10; lost: 1; wrong reads: 1 of 3",
+            ),
+            ("read - {}; read - {}", "the total is not given"),
+            ("transfer -", "an `amount` from 0 up"),
         ],
     );
 }
 
 #[test]
-fn a_bank_keeps_its_money() {
-    let after = |read: &str| format!("read - [5,5]; transfer -; read - {read}");
-    expect(
-        Bank,
-        &[
-            (&after(r#"{"0":0,"1":10}"#), PASS),
-            (&after("[5,4]"), "9 instead of 10; lost: 1; wrong reads: 1 of 2"),
-            (&after("[11,-1]"), "overdraws account 1; wrong reads: 1 of 2"),
-            (&after("[10,null]"), "; lost: 1; wrong reads: 1 of 2"),
-            (&after("[5,5,0]"), "; never written: 2; wrong reads: 1 of 2"),
-        ],
-    );
+fn each_read_of_a_bank_follows_from_the_transfers() {
+    let pay = |amount: u64| format!(r#"transfer {{"from":0,"to":1,"amount":{amount}}}"#);
+    let (two, four) = (pay(2), pay(4));
+    for (text, start) in [
+        (format!("{two}; {four}; read - [3,7]"), PASS),
+        (format!("{two} unknown; {four}; read - [3,7]"), PASS),
+        (format!("{two} unknown; {four}; read - [1,9]"), PASS),
+        (format!("{two} unknown; read - [5,5]; read - [3,7]"), PASS),
+        (format!("{two} unknown; {four}; read - [5,5]"), "a transfer is lost"),
+        (format!("{two}; read - [3,7]; read - [5,5]; read - [5,5]"), "a transfer is lost"),
+        (format!("{two}; read - [5,5]; read - [3,7]"), "a read is stale"),
+        (format!("{two} unknown; read - [3,7]; read - [1,9]"), "the balances are wrong"),
+        (format!("{two} fail; read - [3,7]"), "the balances are wrong"),
+    ] {
+        let result = result(Bank, None, None, &format!("read - [5,5]; {text}"));
+        assert!(result.starts_with(start), "{text}: {result}");
+    }
 }
 
 #[test]
@@ -172,6 +213,12 @@ fn a_queue_delivers_each_value() {
             ("enqueue 1; enqueue 2; drain - [2]", "; lost: 1"),
             ("enqueue 1; dequeue - unknown; drain - []", PASS),
             ("enqueue 1; enqueue 2; dequeue - unknown; drain - []", "; lost: 1, 2"),
+            ("enqueue 1; drain - []; dequeue - unknown; drain - []", "; lost: 1"),
+            ("enqueue 1; drain - unknown; drain - [1]", PASS),
+            ("enqueue 1; dequeue - unknown; drain - unknown; drain - []", PASS),
+            ("enqueue 1; drain - unknown; drain - []", "can have taken them"),
+            ("enqueue 1; drain - []; drain - unknown; drain - []", "; lost: 1"),
+            ("enqueue 1; enqueue 2; dequeue - 1", "whether they are lost"),
             ("enqueue 1 fail; dequeue - 1", "; never written: 1"),
         ],
     );
@@ -189,9 +236,37 @@ fn the_tokens_of_a_lock_rise() {
             ("acquire - 1 a; acquire - 1 b", "; duplicated: 1"),
             ("acquire - 1 a; release - null a; acquire - 1 a", "; duplicated: 1"),
             ("acquire - 2; acquire - 1", "; reordered: 1"),
+            ("acquire - 1 a; acquire - 2 b; acquire - 1 a", "; reordered: 1"),
+            ("acquire - 1 a; acquire - 1 a; release - null a; acquire - 1 a", PASS),
             ("acquire - null", "nothing was checked"),
         ],
     );
+}
+
+#[test]
+fn a_lock_has_one_holder_unless_its_lease_may_have_ended() {
+    const TWO_HOLDERS: &str = "a lock has two holders";
+    const REFUSED: &str = "a free lock is refused";
+    for (step_ms, text, start, excuses) in [
+        (999, "acquire - 1 a; acquire - 2 b", TWO_HOLDERS, 0),
+        (1000, "acquire - 1 a; acquire - 2 b", PASS, 1),
+        (10, "acquire - 1 a; release - null a; acquire - 2 b", PASS, 0),
+        (10, "acquire - 1 a; release - null b; acquire - 2 b", TWO_HOLDERS, 0),
+        (10, "acquire - 1 a; acquire - unknown a; acquire - 2 b", PASS, 1),
+        (10, "acquire - 1 a; acquire - unknown c; acquire - 2 b", TWO_HOLDERS, 0),
+        (10, "acquire - 1 a; crash; acquire - 2 b", PASS, 1),
+        (10, "acquire - 1 a; acquire - 2 b; crash", TWO_HOLDERS, 0),
+        (900, "crash; release -; acquire - 1 a; acquire - 2 b", PASS, 1),
+        (900, "crash; release -; release -; acquire - 1 a; acquire - 2 b", TWO_HOLDERS, 0),
+        (10, "acquire - 1 a; release - null a; acquire - null b", REFUSED, 0),
+        (10, "acquire - 1 a; release - null a; crash; acquire - null b", PASS, 1),
+        (10, "acquire - unknown; acquire - 1 a; release - null a; acquire - null b", PASS, 1),
+    ] {
+        let verdict = verdict_at(step_ms * SECOND / 1000, Lock, None, None, text).unwrap();
+        let result = verdict.violation.map_or(PASS.to_owned(), |violation| violation.reason);
+        assert!(result.starts_with(start), "{text}: {result}");
+        assert_eq!(verdict.not_checked.iter().map(|it| it.1).sum::<u64>(), excuses, "{text}");
+    }
 }
 
 #[test]

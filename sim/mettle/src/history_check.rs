@@ -1,11 +1,12 @@
 //! Gives a run's history the check that its model and its promises call for.
 
+use mettle_reports::timeline::FaultSpan;
 use mettle_reports::verdict::{Finding, Status};
-use mettle_workloads::{History, Promises, Verdict};
+use mettle_workloads::{History, Moment, Promises, Verdict};
 
 use crate::check::{CONSISTENCY, LINEARIZABILITY, finding};
 use crate::history::Impossible;
-use crate::models::{Crashes, Kind, bank};
+use crate::models::{Crashes, Kind};
 use crate::run::Traffic;
 use crate::system::System;
 use crate::{Answer, jepsen};
@@ -24,12 +25,16 @@ pub(crate) fn name(system: &System) -> &'static str {
 }
 
 /// Returns the findings about a history, and the details of a check without a search.
-pub(crate) fn check(system: &System, traffic: &Traffic) -> (Vec<Finding>, Verdict) {
+pub(crate) fn check(
+    system: &System,
+    traffic: &Traffic,
+    faults: &[FaultSpan],
+) -> (Vec<Finding>, Verdict) {
     let name = name(system);
     let records = &traffic.history;
     let kind = system.workload.kind();
     if let Some(model) = kind.standard().filter(|_| name != LINEARIZABILITY) {
-        let verdict = match by_rules(model, system, traffic) {
+        let verdict = match by_rules(model, system, traffic, faults) {
             Ok(verdict) => verdict,
             Err((id, expected)) => {
                 let reason = format!("a reply is impossible: in #{id}, {expected}");
@@ -49,7 +54,7 @@ pub(crate) fn check(system: &System, traffic: &Traffic) -> (Vec<Finding>, Verdic
     let mut findings = system.workload.check(records, &crashes);
     if kind.is_built_in() && findings.first().is_some_and(|first| first.verdict == Status::Broken) {
         let model = kind.standard().unwrap_or(mettle_workloads::Model::Map);
-        let verdict = by_rules(model, system, traffic).unwrap_or_default();
+        let verdict = by_rules(model, system, traffic, faults).unwrap_or_default();
         if let Some(violation) = verdict.violation {
             // A search says where the history stops making sense, and this says what became of the values.
             let first = &mut findings[0];
@@ -66,13 +71,12 @@ fn by_rules(
     model: mettle_workloads::Model,
     system: &System,
     traffic: &Traffic,
+    faults: &[FaultSpan],
 ) -> Result<Verdict, (usize, String)> {
-    let mut history = match model {
-        mettle_workloads::Model::Bank => {
-            History::of_bank(bank::ACCOUNTS, bank::ACCOUNTS as i64 * bank::BALANCE)
-        }
-        _ => History::new(model),
-    };
+    let mut history = History::new(model);
+    if let Some(state) = jepsen::initial_state(system.workload) {
+        history.start_with(&state).expect("the model has such a state");
+    }
     for (id, record) in traffic.history.iter().enumerate() {
         if let Answer::Ok(reply) = &record.answer
             && let Some(Impossible { wanted }) = reply.value.downcast_ref()
@@ -88,6 +92,10 @@ fn by_rules(
     }
     for loss in &traffic.losses {
         history.push_crash(jepsen::moment(*loss));
+    }
+    for fault in faults {
+        let moment = |ns| Moment { order: 0, ns };
+        history.push_fault(moment(fault.start_ns), fault.end_ns.map(moment));
     }
     Ok(history.check(&promises(system)))
 }

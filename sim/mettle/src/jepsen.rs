@@ -1,12 +1,12 @@
 //! Converts a history to the form that Jepsen records, for the checks and for the files of a report.
 
 use mettle_reports::timeline::FaultSpan;
-use mettle_workloads::{Model, Operation, Outcome};
+use mettle_workloads::{INITIAL_STATE, Model, Operation, Outcome};
 use serde_json::{Map, Value, json};
 
 use crate::Answer;
 use crate::history::{Moment, Record, verb_and_argument};
-use crate::models::Kind;
+use crate::models::{Kind, bank};
 use crate::workload::Workload;
 
 /// The fields of an entry, in the order in which they are written.
@@ -15,6 +15,12 @@ const FIELDS: [&str; 11] =
 
 pub(crate) fn moment(moment: Moment) -> mettle_workloads::Moment {
     mettle_workloads::Moment { order: moment.order, ns: moment.at_ns }
+}
+
+/// Returns what a read would show before the first operation, if the check cannot know that.
+pub(crate) fn initial_state(workload: &dyn Workload) -> Option<Value> {
+    let balances = [bank::BALANCE; bank::ACCOUNTS as usize];
+    (workload.kind() == Kind::Standard(Model::Bank)).then(|| json!(balances))
 }
 
 pub(crate) fn operation(id: usize, record: &Record, workload: &dyn Workload) -> Operation {
@@ -110,11 +116,13 @@ impl Entries {
             let never = Moment { at_ns: u64::MAX, order: 0 };
             entries.push((record.returned.or(record.abandoned).unwrap_or(never), entry));
         }
-        let nemesis = |function: &str, target: Option<&str>| json!({"process": "nemesis", "type": "info", "f": function, "value": target});
-        entries.extend(losses.iter().map(|loss| (*loss, nemesis("crash", None))));
+        let nemesis = |function: &str, value: Value| json!({"process": "nemesis", "type": "info", "f": function, "value": value});
+        let start = Moment { at_ns: 0, order: 0 };
+        entries.extend(initial_state(workload).map(|state| (start, nemesis(INITIAL_STATE, state))));
+        entries.extend(losses.iter().map(|loss| (*loss, nemesis("crash", Value::Null))));
         for FaultSpan { name, target, start_ns, end_ns, .. } in faults {
             for (verb, at_ns) in [("start", Some(*start_ns)), ("stop", *end_ns)] {
-                let entry = nemesis(&format!("{verb}-{name}"), Some(target));
+                let entry = nemesis(&format!("{verb}-{name}"), json!(target));
                 entries.extend(at_ns.map(|at_ns| (Moment { at_ns, order: 0 }, entry)));
             }
         }

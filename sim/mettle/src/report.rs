@@ -126,7 +126,8 @@ fn judge(
         record.row(id, ask, is_write)
     });
     let rows: Vec<Row> = rows.collect();
-    let (of_history, checked) = history_check::check(system, &ended.state.traffic);
+    let (of_history, checked) =
+        history_check::check(system, &ended.state.traffic, &ended.state.timeline.faults);
     ended.state.counters.extend(promises::counters(checked.tolerated));
     ended.state.not_checked.extend(checked.not_checked.iter().map(|(what, _)| *what));
     let first = of_history.into_iter().find(|finding| {

@@ -33,7 +33,7 @@ pub(crate) struct Args {
     /// For Jepsen-style logs: the model [default: cas-register, or kv for gets and puts]
     #[arg(long, value_enum)]
     model: Option<Model>,
-    /// For transactions: the isolation level, such as read-committed, snapshot-isolation or serializable. The prefix
+    /// For transactions and bank: the isolation level, such as read-committed, snapshot-isolation or serializable. The prefix
     /// strong-session- adds the order of each client, and strong- that of real time [default: strict-serializable]
     #[arg(long, value_name = "LEVEL")]
     isolation: Option<Level>,
@@ -46,6 +46,12 @@ pub(crate) struct Args {
     /// For those and total-queue: a kill may lose the writes of this many milliseconds before it
     #[arg(long, value_name = "MS")]
     lost_writes_ms: Option<u64>,
+    /// For bank: the sum of all balances [default: the one that most reads have]
+    #[arg(long, value_name = "SUM", allow_hyphen_values = true)]
+    total: Option<i64>,
+    /// For bank: a transfer may overdraw its account
+    #[arg(long)]
+    negative_balances: bool,
     /// For registers: the value before the first write, as EDN [default: nil]
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<Initial>,
@@ -141,6 +147,8 @@ impl Args {
         promises.assumptions.clone_from(&self.assume);
         promises.stale_reads_ns = self.stale_reads_ms.map(|ms| ms.saturating_mul(1_000_000));
         promises.lost_writes_ns = self.lost_writes_ms.map(|ms| ms.saturating_mul(1_000_000));
+        promises.total = self.total;
+        promises.allows_negative_balances = self.negative_balances;
         promises
     }
 

@@ -1,4 +1,4 @@
-//! Extracts the injected faults from a log, for the HTML timeline.
+//! Extracts the injected faults from a log, for the HTML timeline and the check of a lock.
 //!
 //! Jepsen does not standardize the names of nemesis operations, so fault intervals are inferred from its conventions:
 //! `start-partition` lasts until `stop-partition`, `kill` until `start`, and `pause` until `resume`.
@@ -51,6 +51,11 @@ fn ends(name: &str, began: &str) -> bool {
     }
 }
 
+/// Returns whether the operation `name` starts a fault that another ends.
+pub(super) fn lasts(name: &str) -> bool {
+    ["start", "kill", "pause"].iter().any(|it| name.starts_with(it))
+}
+
 pub(super) fn faults(events: &[Event]) -> Vec<Nemesis> {
     let mut entries = (0..).zip(events).filter(|(_, event)| event.is_of_nemesis()).peekable();
     let mut faults: Vec<Nemesis> = Vec::new();
@@ -66,13 +71,13 @@ pub(super) fn faults(events: &[Event]) -> Vec<Nemesis> {
             open.for_each(|fault| fault.end = Some(end));
             continue;
         }
-        let lasts = ["start", "kill", "pause"].iter().any(|it| name.starts_with(it));
         let value = if done.value == Edn::Nil {
             String::new()
         } else {
             abridged(&done.value.to_string(), 80)
         };
-        faults.push(Nemesis { name: name.to_owned(), value, start, end: (!lasts).then_some(end) });
+        let end = (!lasts(name)).then_some(end);
+        faults.push(Nemesis { name: name.to_owned(), value, start, end });
     }
     faults
 }

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use mettle_checker::display::{abridged, row::Row};
 use mettle_checker::history::{self, Op};
 use mettle_checker::{Check, Figures, Report, Skipped, Verdict, sufficient};
-use mettle_workloads::{History, Model, Moment, Operation, Outcome, Promises};
+use mettle_workloads::{History, INITIAL_STATE, Model, Moment, Operation, Outcome, Promises};
 use serde_json::Value;
 
 use super::pairs::{FIRST_NAMED_PROCESS, SHOWN, refusal};
@@ -30,9 +30,9 @@ pub(crate) struct Reader {
     /// The invocations of each client that have no completion yet. Only Elle's own tests have several.
     open: BTreeMap<u64, Vec<(Event, Moment)>>,
     named: BTreeMap<Edn, u64>,
-    /// The entries of the nemesis, and their positions.
+    /// The entries of the nemesis, and their moments.
     nemesis: Vec<Event>,
-    nemesis_positions: Vec<u64>,
+    nemesis_moments: Vec<Moment>,
     clock: times::Clock,
     position: u64,
     last_line: u64,
@@ -50,7 +50,7 @@ impl Reader {
             open: BTreeMap::new(),
             named: BTreeMap::new(),
             nemesis: Vec::new(),
-            nemesis_positions: Vec::new(),
+            nemesis_moments: Vec::new(),
             clock: times::Clock::default(),
             position: 0,
             last_line: 0,
@@ -68,12 +68,17 @@ impl Reader {
         event.line = self.last_line;
         let at = Moment { order: self.position, ns: self.clock.advance(&event) };
         self.position += 1;
+        if event.is_of_nemesis() && &*event.name == INITIAL_STATE {
+            let (line, remedy) = (event.line, "pass --model bank".to_owned());
+            let started = self.history.start_with(&event.value.into_json());
+            return started.map_err(|cause| Refusal { line, cause, remedy });
+        }
         if event.is_of_nemesis() {
             if event.name.starts_with("kill") || &*event.name == "crash" {
                 self.history.push_crash(at);
             }
             self.nemesis.push(event);
-            self.nemesis_positions.push(at.order);
+            self.nemesis_moments.push(at);
             return Ok(());
         }
         let next_name = FIRST_NAMED_PROCESS + self.named.len() as u64;
@@ -148,8 +153,16 @@ impl Reader {
         for (process, calls) in std::mem::take(&mut self.open) {
             calls.into_iter().try_for_each(|call| self.complete(process, Some(call), None))?;
         }
-        let position = |index: u64| self.nemesis_positions[index as usize];
-        let faults = nemesis::faults(&self.nemesis).into_iter().map(|fault| Nemesis {
+        let faults = nemesis::faults(&self.nemesis);
+        let moment = |index: u64| self.nemesis_moments.get(index as usize).copied();
+        for Nemesis { name, start, end, .. } in &faults {
+            // A fault whose name does not tell what ends it may last until the nemesis acts again.
+            let is_unending = !nemesis::lasts(name) && name != "crash";
+            let end = end.and_then(|end| moment(end + u64::from(is_unending)));
+            self.history.push_fault(self.nemesis_moments[*start as usize], end);
+        }
+        let position = |index: u64| self.nemesis_moments[index as usize].order;
+        let faults = faults.into_iter().map(|fault| Nemesis {
             start: position(fault.start),
             end: fault.end.map(position),
             ..fault

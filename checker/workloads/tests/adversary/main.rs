@@ -12,4 +12,9 @@ mod search;
 mod specification;
 mod system;
 
+mod bank;
+mod counter;
+mod lock;
+mod long_histories;
+mod queue;
 mod set;

@@ -9,6 +9,7 @@ use crate::specification::Specification;
 /// Returns whether some order that respects real time explains every output. A failed operation has no effect, and one
 /// of unknown outcome takes effect at any time after its call, or never.
 pub(crate) fn is_legal<S: Specification>(specification: &S, history: &[Operation]) -> bool {
+    let history = [history, &specification.unrecorded(history)].concat();
     let acknowledged = |index: &usize| history[*index].outcome == Outcome::Committed;
     let mut pending = vec![(0_u64, specification.initial())];
     let mut visited = BTreeSet::new();

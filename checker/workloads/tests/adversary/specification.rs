@@ -36,6 +36,11 @@ pub(crate) trait Specification {
         effects.filter(|(_, output)| *output == operation.output).map(|(next, _)| next).collect()
     }
 
+    /// Returns what may also have happened, although no history records it, as operations of unknown outcome.
+    fn unrecorded(&self, _history: &[Operation]) -> Vec<Operation> {
+        Vec::new()
+    }
+
     /// Makes an output wrong, but keeps its form.
     fn change(&self, random: &mut Random, operation: &mut Operation) {
         change(random, &mut operation.output);
