@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use mettle_sweep::nightly::{publish, replace};
+use mettle_sweep::nightly::{publish, write_junit};
 
 use super::record::NightlyRun;
 use super::{junit, page};
@@ -15,7 +15,7 @@ pub(super) fn write(directory: &Path, nightly: &mut NightlyRun) -> Result<(), St
         let missed = score.harmful.len() as f64;
         nightly.night.measures.insert("harmful mutants missed".to_owned(), missed);
     }
-    replace(directory, "junit.xml", &junit::text(nightly))?;
+    write_junit(directory, &junit::text(nightly))?;
     let (problems, sections) = (page::problems(nightly), page::sections(nightly));
     publish(directory, nightly, &problems, &sections)
 }

@@ -51,7 +51,7 @@ pub(crate) struct NightlyArgs {
     /// Time limit in hours, not counting builds, such as 8 or 0.2
     #[arg(long, value_name = "H", value_parser = hours)]
     hours: f64,
-    /// Any text to derive the seeds from, such as a commit hash [default: the date in UTC]
+    /// Any text to derive the seeds from, such as a commit hash [default: new at each start; for a shard, the date in UTC]
     #[arg(long, value_name = "TEXT")]
     seed_base: Option<String>,
     /// Run shard I of N [default: from JOB_COMPLETION_INDEX and JOB_COMPLETIONS, if set]
@@ -93,7 +93,11 @@ fn make(root: &Path, args: &NightlyArgs) -> Result<NightlyRun, String> {
     let shard = args.shard.map(Ok).or_else(shard_of_job).transpose()?;
     args.known.iter().try_for_each(|it| sweep::check_known(root, it))?;
     let night = Night::begun_at(vec![now_ms()]);
-    let base = args.seed_base.clone().unwrap_or_else(|| night.date.clone());
+    let base = args.seed_base.clone().unwrap_or_else(|| {
+        // Shards have only the date in common.
+        let is_shared = shard.is_some_and(|shard| shard.of > 1);
+        if is_shared { night.date.clone() } else { format!("{}-{}", night.date, now_ms()) }
+    });
     let server = args.server.as_ref().map(|path| {
         path.canonicalize().map_err(|cause| format!("--server {}: {cause}", path.display()))
     });

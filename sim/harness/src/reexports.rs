@@ -61,9 +61,7 @@ pub mod limits {
 /// Runs the members as real processes on this machine instead of in the simulator.
 pub mod machine {
     pub use mettle_cluster::compat::can_do;
-    pub use mettle_cluster::target::real::{
-        Address, Allowed, Endpoints, Real, Servers, end_with_parent,
-    };
+    pub use mettle_cluster::target::real::{Address, Allowed, Endpoints, Real, Servers};
     #[cfg(not(madsim))]
     pub use mettle_cluster::target::real::{
         ClientPlatform, Cluster, Environment, Links, Observer, Server, Stalls,

@@ -68,8 +68,7 @@ pub(super) fn run(plan: &Plan, program: Program) -> Result<Twice, HarnessError> 
     let twice = Twice { first, second, folders, difference };
     if twice.same() {
         for folder in &twice.folders {
-            // Best effort: this only frees disk space.
-            let _ = std::fs::remove_dir_all(folder);
+            mettle_output::report::remove(folder);
         }
     }
     Ok(twice)

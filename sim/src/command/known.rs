@@ -31,7 +31,8 @@ pub(super) fn recorded(name: &Path, program: Program) -> Result<Program, Harness
         reason,
         remedy: "pass a TOML file, or `etcd`".to_owned(),
     };
-    let list = Known::parse(&known::read(name).map_err(unreadable)?, |it| meaning(it).is_some());
+    let list = Known::parse(&known::read(name).map_err(unreadable)?, |it| meaning(it).is_some())
+        .and_then(Known::require_releases);
     let list = list.map_err(|why| invalid(name, &why))?;
     // A command loads one list, so the leak is bounded.
     Ok(Program { known: Some(Box::leak(Box::new((name.to_owned(), list)))), ..program })

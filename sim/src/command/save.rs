@@ -26,8 +26,6 @@ pub(super) fn write(plan: &Plan, path: &Path) -> Result<(), HarnessError> {
     if text.len() > SAVED_BYTES_MAX {
         return Err(HarnessError::PlanTooLarge { bytes: text.len() });
     }
-    let directory = path.parent().unwrap_or(path);
-    std::fs::create_dir_all(directory)
-        .and_then(|()| std::fs::write(path, text))
+    mettle_output::write_with_parents(path, mettle_output::Kind::SavedPlan, text)
         .map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })
 }

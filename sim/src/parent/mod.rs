@@ -10,7 +10,7 @@ use mettle_sweep::Interrupt;
 
 use crate::error::HarnessError;
 pub(crate) use mettle_harness::child::{ChildResult, FaultActivation, Judged};
-pub(crate) use process::{RunEnd, RunJob, listed, run, run_judged};
+pub(crate) use process::{RunEnd, RunJob, check_report, listed, run, run_judged};
 pub(crate) use program::{Program, current_binary};
 
 /// Returns the flag that Ctrl-C or SIGTERM sets from now on, instead of ending the process.

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use mettle_reports::commands::Commands;
@@ -13,7 +13,6 @@ use mettle_sweep::child::{self, Cost, Forward};
 use super::program::current_binary;
 use super::{ChildResult, Judged, Program};
 use crate::error::HarnessError;
-use crate::machine::end_with_parent;
 use crate::stream::Fork;
 
 /// Number of trailing stderr lines shown when a child fails.
@@ -126,11 +125,18 @@ fn words(job: &RunJob) -> Vec<OsString> {
     std::iter::once("child".into()).chain(given.flatten()).chain(job.words.clone()).collect()
 }
 
+/// Fails if writing a report to `folder` could replace a file that Mettle has not written.
+pub(crate) fn check_report(folder: &Path) -> Result<(), HarnessError> {
+    mettle_output::report::check(folder)
+        .map_err(|cause| HarnessError::Path { path: folder.to_owned(), cause })
+}
+
 fn execute(job: &RunJob) -> Result<(Output, Cost), HarnessError> {
+    job.report.as_deref().map_or(Ok(()), check_report)?;
     let program = job.runner.clone().map_or_else(current_binary, Ok)?;
     let mut command = job.program.command(&program, &words(job));
     // The parent-death signal is tied to the spawning thread. That is safe, as this thread also waits for the child.
-    end_with_parent(&mut command, libc::SIGTERM);
+    child::end_with_parent(&mut command, libc::SIGTERM);
     if let Some(folder) = &job.folder {
         command.current_dir(folder);
     }

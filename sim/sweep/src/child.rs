@@ -2,8 +2,8 @@
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
 use std::os::fd::AsFd as _;
-use std::os::unix::process::ExitStatusExt as _;
-use std::process::{ChildStderr, Command, ExitStatus, Output, Stdio};
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::process::{Child, ChildStderr, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -51,6 +51,57 @@ pub struct Cost {
     pub cpu_seconds: f64,
     /// Peak resident memory, in MB.
     pub peak_mb: f64,
+}
+
+/// Makes Linux send `signal` to the command's process when the thread that starts it ends, even by SIGKILL.
+#[allow(unsafe_code, reason = "std does not expose PR_SET_PDEATHSIG")]
+pub fn end_with_parent(command: &mut Command, signal: libc::c_int) {
+    let parent = std::process::id();
+    #[cfg(not(target_os = "linux"))]
+    let _ = signal;
+    // SAFETY: both calls are safe between fork and exec, and nothing is allocated.
+    unsafe {
+        command.pre_exec(move || {
+            #[cfg(target_os = "linux")]
+            if libc::prctl(libc::PR_SET_PDEATHSIG, signal) != 0 {
+                return Err(io::Error::last_os_error());
+            }
+            // The parent may have exited before the `prctl` call.
+            if libc::getppid() as u32 == parent { Ok(()) } else { Err(io::ErrorKind::Other.into()) }
+        });
+    }
+}
+
+/// A process group that is killed when this is dropped, or when this process ends in any way.
+///
+/// Unlike [`end_with_parent`], it covers the children of a command.
+pub struct Group(Child);
+
+impl Group {
+    /// Creates a group for a command that has not started yet.
+    pub fn around(command: &mut Command) -> io::Result<Group> {
+        // Only this process has the other end of the leader's input, so Linux closes that when it ends.
+        let mut leader = Command::new("/bin/sh");
+        leader.args(["-c", "read -r line; kill -s KILL 0"]).process_group(0);
+        let leader =
+            leader.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
+        command.process_group(leader.id() as i32);
+        Ok(Group(leader))
+    }
+}
+
+impl Drop for Group {
+    fn drop(&mut self) {
+        // Waiting closes the input first.
+        let _ = self.0.wait();
+    }
+}
+
+/// Like [`run`], for a child that has nothing to clean up, and is killed if this process ends.
+pub fn run_attached(command: &mut Command, input: &[u8]) -> io::Result<(Output, Cost)> {
+    // This thread also waits for the child, so it cannot end earlier than the process.
+    end_with_parent(command, libc::SIGKILL);
+    run(command, input, &Forward::default())
 }
 
 /// Runs a command to its end.

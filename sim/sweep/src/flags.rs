@@ -71,8 +71,8 @@ impl SweepFlags {
             option("seeds", "SEEDS", "Seeds and ranges, such as 0..100 (100 excluded) or 3,9")
                 .value_parser(str::parse::<Seeds>)
                 .required_unless_present_any(["hours", "max-seconds"]),
-            flag("fresh", "Use a block of seeds derived from today's date (UTC); --seeds gives offsets into the block"),
-            option("seed-base", "TEXT", "With --fresh: derive the seeds from this text, such as a commit hash, instead of the date")
+            flag("fresh", "Use a new block of seeds, or that of the checkpoint; --seeds gives offsets into it. Shards derive theirs from the date (UTC)"),
+            option("seed-base", "TEXT", "With --fresh: derive the seeds from this text, such as a commit hash")
                 .requires("fresh"),
             option("hours", "H", "Start no more runs after this many hours, such as 0.5; the sweep passes if no run failed and each scenario had one")
                 .value_parser(hours),

@@ -1,8 +1,13 @@
 //! The result of one run of a sweep, which is also one line of a checkpoint file.
 
+use std::collections::BTreeMap;
+
 use mettle_checker::build::Build;
 use mettle_reports::verdict::{Bucket, Finding, Status, Verdict};
 use serde::{Deserialize, Serialize};
+
+/// The hashes of real files, by a name that is the same in each copy of a project.
+pub type FileHashes = BTreeMap<String, String>;
 
 /// The result of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -39,6 +44,9 @@ pub struct RunRecord {
     /// The further runs of the same seed, each with another crash point.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<RunRecord>,
+    /// The files that its programs have read, if the sweep has a checkpoint. That lists each only once.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: FileHashes,
 }
 
 /// What two failures share if they probably have one cause.
@@ -77,6 +85,7 @@ impl RunRecord {
             cause: None,
             crash_point: None,
             others: Vec::new(),
+            files: FileHashes::new(),
         }
     }
 

@@ -1,7 +1,6 @@
 //! `--export FORMAT PATH`: converts a history to another format.
 
-use std::fs::File;
-use std::io::{self, BufWriter};
+use std::error::Error;
 use std::path::Path;
 
 use mettle_check::export;
@@ -45,16 +44,12 @@ pub(crate) fn export(
     history: &History,
     form: ExportFormat,
     to: &Path,
-) -> Result<export::LeftOut, export::ExportError> {
-    let lines = |write: fn(&History, BufWriter<File>) -> io::Result<BufWriter<File>>| {
-        let done = File::create(to)
-            .and_then(|file| write(history, BufWriter::with_capacity(1 << 20, file)));
-        done.map(|_| export::LeftOut::default())
-            .map_err(|error| export::ExportError::File(to.display().to_string(), error))
+) -> Result<export::LeftOut, Box<dyn Error>> {
+    let bytes = match form {
+        ExportFormat::V1 => history.write_to(Vec::new())?,
+        ExportFormat::Binary => history.write_binary_to(Vec::new())?,
+        ExportFormat::Etcd => return Ok(export::etcd(history, to)?),
     };
-    match form {
-        ExportFormat::V1 => lines(History::write_to),
-        ExportFormat::Binary => lines(History::write_binary_to),
-        ExportFormat::Etcd => export::etcd(history, to),
-    }
+    mettle_output::write_once(to, &bytes)?;
+    Ok(export::LeftOut::default())
 }

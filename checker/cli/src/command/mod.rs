@@ -22,6 +22,7 @@ use clap::{CommandFactory as _, FromArgMatches as _};
 use mettle_check::import;
 use mettle_checker::build::Build;
 use mettle_checker::display::printable;
+use mettle_output::Kind;
 
 use args::Args;
 use checked::{Checked, Exit};
@@ -43,6 +44,12 @@ pub(crate) fn run() -> ExitCode {
     if let Some(problem) = args.misfit() {
         print_error(&format!("{problem}; see --help"));
         return Exit::BadInput.code();
+    }
+    for (path, kind) in [(&args.html, Kind::Page), (&args.junit, Kind::Junit)] {
+        if let Some(Err(refusal)) = path.as_ref().map(|path| mettle_output::check(path, kind)) {
+            print_error(&refusal.to_string());
+            return Exit::BadInput.code();
+        }
     }
     if args.follow {
         return follow::follow(&args).code();
@@ -112,7 +119,9 @@ fn check_all(args: &Args) -> Exit {
                 report,
                 memory_bytes,
             ) {
-                Ok(page) => worst = worst.max(written(path, std::fs::write(path, page))),
+                Ok(page) => {
+                    worst = worst.max(written(mettle_output::write(path, Kind::Page, page)));
+                }
                 Err(needed) => print_error(&args.no_page(path, needed)),
             }
         }
@@ -120,7 +129,7 @@ fn check_all(args: &Args) -> Exit {
         worst = worst.max(judged.exit());
     }
     if let Some(path) = &args.junit {
-        worst = worst.max(written(path, std::fs::write(path, junit.document())));
+        worst = worst.max(written(mettle_output::write(path, Kind::Junit, junit.document())));
     }
     worst
 }
@@ -156,11 +165,11 @@ fn print_result(args: &Args, judged: &Checked) {
 }
 
 /// Reports a failure to write an output file, and returns the resulting exit status.
-fn written(path: &Path, done: io::Result<()>) -> Exit {
+fn written(done: io::Result<()>) -> Exit {
     match done {
         Ok(()) => Exit::Legal,
         Err(error) => {
-            print_error(&format!("{}: cannot be written: {error}; check the path", path.display()));
+            print_error(&error.to_string());
             Exit::BadInput
         }
     }

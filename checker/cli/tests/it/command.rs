@@ -132,7 +132,7 @@ fn broken_is_1() {
     let (code, _, err) = mettle_check(&[&path, &path, "--html", &html]);
     assert_eq!((code, err.contains("--html accepts only one history")), (4, true), "{err}");
     let (code, _, err) = mettle_check(&[&path, "--html", "/no/such/folder/page.html"]);
-    assert_eq!((code, err.contains("cannot be written")), (1, true), "{err}");
+    assert_eq!((code, err.contains("cannot write")), (1, true), "{err}");
     let (code, out, _) = mettle_check(&[&path, "--json"]);
     let json: serde_json::Value =
         serde_json::from_str(&out).expect("the output is one JSON object");
@@ -276,4 +276,22 @@ fn page_beyond_the_memory_limit_is_not_written() {
     let (code, _, err) = mettle_check(&["--memory", needed, "--html", &shown, &path]);
     assert_eq!((code, err.as_str()), (0, ""));
     assert!(page.exists());
+}
+
+#[test]
+fn an_output_replaces_an_earlier_one_but_no_history() {
+    let bytes = History::default().write_to(Vec::new()).expect("writing to memory cannot fail");
+    let (input, other) = (file("kept-input.ndjson", &bytes), b"{\"version\":1}\n\n");
+    for flags in [&["--html"][..], &["--junit"], &["--export", "v1"], &["--export", "binary"]] {
+        let run = |output: &str| mettle_check(&[flags, &[output, &input]].concat());
+        let path = file("kept-other.ndjson", other);
+        let (code, out, err) = run(&path);
+        assert_eq!((code, &*out), (4, ""), "{err}");
+        assert!(err.contains(&format!("will not replace {path}")), "{err}");
+        assert_eq!(std::fs::read(&path).expect("it still exists"), other);
+
+        let path = file("kept-output", b"");
+        assert_eq!([run(&path).2, run(&path).2], ["", ""]);
+        assert!(std::fs::metadata(&path).is_ok_and(|written| written.len() > 0));
+    }
 }

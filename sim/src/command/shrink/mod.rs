@@ -35,7 +35,7 @@ use super::shipped::catalog;
 use crate::args::ShrinkArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::parent::Program;
+use crate::parent::{Program, check_report};
 use clock::Clock;
 pub(super) use failure::{asked, is_shrunk_for, others};
 use mettle_plans::shrink::Search;
@@ -122,6 +122,7 @@ fn smallest(
     bounds: Bounds,
     console: Console,
 ) -> Result<Shrunk, HarnessError> {
+    check_report(folder)?;
     console.text(&format!("sim=on {} seed={} (shrink)", plan.scenario, plan.seed));
     let clock = Clock::start(bounds.time);
     let (bucket, begin) = initial_run::begin(plan, checker, bounds.program)?;

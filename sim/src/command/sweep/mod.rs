@@ -141,6 +141,12 @@ impl Subject for Runs<'_> {
         Ok(Shrunk { complete, left, report, repro, needs })
     }
 
+    fn check_reports(&self) -> std::io::Result<()> {
+        let parent = self.args.flags.output.report_dir.as_deref().unwrap_or(Path::new(REPORTS));
+        let mut prefixes = self.inputs.iter().map(|input| input.name.replace('/', "-") + "-");
+        prefixes.try_for_each(|prefix| mettle_output::report::check_seeds(parent, &prefix))
+    }
+
     fn identity(&self) -> Result<Identity, String> {
         let hashed = |input: &SweepInput| Ok((input.name.clone(), hash_of(&input.path)?));
         let identity = hash_of_build(self.program).and_then(|build| {

@@ -17,7 +17,7 @@ use super::failures::{Kind, ShrinkOutcome, Shrunk};
 use super::schedule::Schedule;
 use super::stopped::Stopped;
 use super::tally::Tally;
-use crate::{RunRecord, SampleRate, Seeds, Shard, now_ms};
+use crate::{FileHashes, RunRecord, SampleRate, Seeds, Shard, now_ms};
 
 /// Version of the file format.
 const VERSION: u32 = 1;
@@ -149,6 +149,11 @@ impl Checkpoint {
         }
     }
 
+    /// Returns the files that its runs have read.
+    pub(super) fn files(&self) -> FileHashes {
+        self.ended.iter().flat_map(|run| run.files.clone()).collect()
+    }
+
     /// Returns the number of runs expected of this shard. Runs that the time limit cut off do not count.
     pub(super) fn wanted(&self) -> u64 {
         match self.stopped {
@@ -156,6 +161,16 @@ impl Checkpoint {
             _ => self.head.runs(),
         }
     }
+}
+
+/// Adds the files that `all` lacks, and returns them. The error is a file for which it has another hash.
+pub(super) fn add_files(all: &mut FileHashes, mut files: FileHashes) -> Result<FileHashes, String> {
+    let differs = |(name, hash): &(&String, &String)| all.get(*name).is_some_and(|it| it != *hash);
+    if let Some((name, _)) = files.iter().find(differs) {
+        return Err(name.clone());
+    }
+    files.retain(|name, hash| all.insert(name.clone(), hash.clone()).is_none());
+    Ok(files)
 }
 
 /// Reads a checkpoint file.
@@ -192,6 +207,7 @@ pub(super) fn read(path: &Path) -> Result<Checkpoint, String> {
 pub(super) struct CheckpointWriter {
     file: File,
     path: PathBuf,
+    files: FileHashes,
 }
 
 impl CheckpointWriter {
@@ -214,7 +230,8 @@ impl CheckpointWriter {
             .map_err(failed)?;
         let mut byte = [0];
         if file.read(&mut byte).map_err(failed)? == 0 {
-            let mut keeper = CheckpointWriter { file, path: path.to_owned() };
+            let mut keeper =
+                CheckpointWriter { file, path: path.to_owned(), files: FileHashes::new() };
             keeper.line(head)?;
             return Ok((keeper, read(path)?));
         }
@@ -228,12 +245,21 @@ impl CheckpointWriter {
         }
         file.set_len(kept.whole).map_err(failed)?;
         file.seek(SeekFrom::End(0)).map_err(failed)?;
-        Ok((CheckpointWriter { file, path: path.to_owned() }, kept))
+        Ok((CheckpointWriter { file, path: path.to_owned(), files: kept.files() }, kept))
     }
 
-    /// Appends the result of one run.
+    /// Appends the runs of one seed, unless they have run another program than the earlier ones.
     pub(super) fn keep(&mut self, ended: &RunRecord) -> Result<(), String> {
-        self.line(ended)
+        let mut ended = ended.clone();
+        let others = ended.others.iter_mut().flat_map(|run| std::mem::take(&mut run.files));
+        let files = others.chain(std::mem::take(&mut ended.files)).collect();
+        ended.files = add_files(&mut self.files, files).map_err(|name| {
+            format!(
+                "{name} has changed during the sweep\n  remedy: restore it to resume, or remove {}",
+                self.path.display()
+            )
+        })?;
+        self.line(&ended)
     }
 
     /// Appends the result of shrinking the run whose report is `example`. A failed shrink is tried again on resuming.

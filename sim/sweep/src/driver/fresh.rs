@@ -1,16 +1,13 @@
-//! `--fresh`: derives a block of unused seeds from the date, or from a text such as a commit hash.
-//!
-//! Each block has [`EACH`] seeds. A date's seeds start with its digits, so a seed such as `20261218000007` identifies
-//! the nightly run that used it.
+//! `--fresh`: takes a block of [`EACH`] seeds that is new at each start, unless several processes must agree on it.
 
-use std::hash::Hasher as _;
+use std::hash::{BuildHasher as _, Hasher as _};
 use std::ops::Range;
 
 use siphasher::sip::SipHasher13;
 
 use super::checkpoint;
 use crate::flags::SweepFlags;
-use crate::{Date, Seeds};
+use crate::{Date, Seeds, now_ms};
 
 /// Number of seeds in a block.
 const EACH: u64 = 1_000_000;
@@ -22,23 +19,31 @@ pub(super) fn seeds(flags: &SweepFlags) -> Result<Seeds, String> {
         return Ok(seeds);
     }
     if seeds.span().end > EACH {
-        return Err(format!(
-            "--fresh provides only {EACH} seeds per day and --seed-base\n  \
-             remedy: end --seeds at {EACH}, or give another --seed-base"
-        ));
+        return Err(format!("--fresh provides only {EACH} seeds\n  remedy: end --seeds at {EACH}"));
     }
     let base = match &flags.seed_base {
         Some(text) => of_text(text),
-        None => begun(flags, &seeds.span()).unwrap_or_else(|| Date::today().0 * EACH),
+        None => begun(flags, &seeds.span()).unwrap_or_else(|| {
+            // Shards have only the date in common.
+            if flags.shard.of > 1 { Date::today().0 * EACH } else { unused() }
+        }),
     };
     Ok(seeds.plus(base))
 }
 
-/// Returns the block of an unfinished sweep in the checkpoint file, so that it can resume on a later day.
+/// Returns the block of the checkpoint. A sweep that ended on an earlier day has none, so that a nightly job cannot pass
+/// without a run.
 fn begun(flags: &SweepFlags, seeds: &Range<u64>) -> Option<u64> {
     let kept = checkpoint::read(flags.checkpoint.as_ref()?).ok()?;
     let is_done = kept.ended.len() as u64 >= kept.head.runs();
-    kept.head.from.checked_sub(seeds.start).filter(|base| !is_done && base % EACH == 0)
+    let is_past = is_done && Date::at(kept.head.begun_ms).0 != Date::today().0;
+    kept.head.from.checked_sub(seeds.start).filter(|base| !is_past && base % EACH == 0)
+}
+
+fn unused() -> u64 {
+    // Its keys come from the operating system, and differ at each call.
+    let random = std::hash::RandomState::new().hash_one(now_ms());
+    of_text(&random.to_string())
 }
 
 /// Returns the first seed of a text's block, which is above the blocks of all dates.
@@ -51,6 +56,15 @@ fn of_text(text: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_start_has_new_seeds_unless_it_is_a_shard() {
+        let alone = SweepFlags { fresh: true, ..SweepFlags::default() };
+        assert_ne!(seeds(&alone), seeds(&alone));
+        let shard =
+            |number| seeds(&SweepFlags { shard: crate::Shard { number, of: 2 }, ..alone.clone() });
+        assert_eq!(shard(1), shard(2));
+    }
 
     #[test]
     fn a_text_has_seeds_of_its_own() {

@@ -1,12 +1,12 @@
 //! `merge`: combines the checkpoint files of a sweep's shards into one result.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use super::checkpoint::{self, Checkpoint, Header};
 use super::tally::Tally;
 use super::{Finished, Output, Review};
-use crate::{Shard, count};
+use crate::{FileHashes, Shard, count};
 
 /// Reads the checkpoint files, and returns the combined result, which names any missing or incomplete shards.
 pub fn merge(
@@ -15,10 +15,11 @@ pub fn merge(
     review: &mut dyn Review,
 ) -> Result<Finished, String> {
     let mut shares: BTreeMap<Shard, Checkpoint> = BTreeMap::new();
-    let first = &files[0];
+    let (first, mut read) = (&files[0], FileHashes::new());
+    output.check(Shard::WHOLE)?;
     for file in files {
         let kept = checkpoint::read(file)?;
-        let refused = |why| {
+        let refused = |why: &str| {
             format!(
                 "{} is not a shard of the same sweep as {}: {why}",
                 file.display(),
@@ -32,11 +33,16 @@ pub fn merge(
                 "the scenarios, seeds, --plant, --same or the number of shards differ",
             ));
         }
+        if shares.values().any(|other| other.head.build != kept.head.build) {
+            return Err(refused("another build has run it; give all shards the same executables"));
+        }
+        checkpoint::add_files(&mut read, kept.files())
+            .map_err(|name| refused(&format!("it has run another program: {name} differs")))?;
         if shares.insert(kept.head.shard, kept).is_some() {
             return Err(refused("another file holds the same shard"));
         }
     }
-    let notices = notices(first, &shares);
+    let notices = notices(&shares);
     let mut made = BTreeSet::new();
     for (kept, ended) in
         shares.values().flat_map(|kept| kept.ended.iter().map(move |ended| (kept, ended)))
@@ -67,8 +73,8 @@ fn wanted(shares: &BTreeMap<Shard, Checkpoint>) -> u64 {
     shard.siblings().map(share).fold(0, u64::saturating_add)
 }
 
-/// Returns notices about shards that are missing, stopped early, or come from different builds.
-fn notices(first: &Path, shares: &BTreeMap<Shard, Checkpoint>) -> Vec<String> {
+/// Returns notices about shards that are missing or have stopped early.
+fn notices(shares: &BTreeMap<Shard, Checkpoint>) -> Vec<String> {
     let mut lines = Vec::new();
     for shard in shares.keys().take(1).flat_map(|it| it.siblings()) {
         match shares.get(&shard) {
@@ -85,11 +91,6 @@ fn notices(first: &Path, shares: &BTreeMap<Shard, Checkpoint>) -> Vec<String> {
                 }
             }
         }
-    }
-    let build = shares.values().next().map(|kept| kept.head.build.as_str());
-    if shares.values().any(|kept| Some(kept.head.build.as_str()) != build) {
-        let first = first.display();
-        lines.push(format!("  some shards come from a different build than {first}"));
     }
     lines
 }

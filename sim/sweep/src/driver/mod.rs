@@ -26,7 +26,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::flags::SweepFlags;
-use crate::{Interrupt, Limits, Order, RunRecord, Sweep, count};
+use crate::{FileHashes, Interrupt, Limits, Order, RunRecord, Sweep, count};
 pub use checkpoint::Identity;
 use checkpoint::{CheckpointWriter, Header};
 pub use failures::Shrunk;
@@ -59,6 +59,16 @@ pub trait Subject: Sync {
 
     /// Returns what a checkpoint must have been written for.
     fn identity(&self) -> Result<Identity, String>;
+
+    /// Says how the program differs from the one that has read `files`, and that has passed `seed` if there is one.
+    fn change(&self, _files: &FileHashes, _seed: Option<u64>) -> Option<String> {
+        None
+    }
+
+    /// Fails if a report would replace a file that Mettle has not written.
+    fn check_reports(&self) -> std::io::Result<()> {
+        Ok(())
+    }
 }
 
 /// What a harness makes of the results, beyond their sums.
@@ -126,6 +136,8 @@ impl Driver<'_> {
         progress: &dyn Progress,
     ) -> Result<Finished, String> {
         let flags = self.flags;
+        self.output.check(flags.shard)?;
+        subject.check_reports().map_err(|refusal| refusal.to_string())?;
         let seeds = fresh::seeds(flags)?;
         let schedule = Schedule::new(&self.inputs, seeds, self.first_seed, flags.shard);
         let tally = Tally::of(&schedule, flags.output.junit.is_some());
@@ -156,6 +168,14 @@ impl Driver<'_> {
         let Some(file) = &self.flags.checkpoint else { return Ok(BTreeSet::new()) };
         let header = Header::new(subject.identity()?, schedule, self.flags.same);
         let (writer, kept) = CheckpointWriter::open(file, &header)?;
+        let passed = kept.ended.iter().find(|run| run.finding().is_none());
+        if let Some(change) = subject.change(&kept.files(), passed.map(|run| run.seed)) {
+            return Err(format!(
+                "{} is the checkpoint of another program: {change}\n  \
+                 remedy: remove the file, or name another one with --checkpoint",
+                file.display()
+            ));
+        }
         books.checkpoint = Some(writer);
         books.tally.begun.clear();
         kept.add_to(&mut books.tally, books.review);
@@ -278,8 +298,7 @@ impl Books<'_> {
             if let Some(folder) = placement.spare {
                 // The output, the shrink queue and the checkpoint must not refer to the deleted report.
                 run.report.take_if(|own| *own == folder);
-                // Best effort: this only frees disk space.
-                let _ = std::fs::remove_dir_all(folder);
+                mettle_output::report::remove(folder.as_ref());
             }
             if placement.is_first {
                 on_example(run);

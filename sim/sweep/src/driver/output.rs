@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use mettle_checker::display::xml;
+use mettle_output::Kind;
 use mettle_reports::sweep::{self, page};
 use mettle_reports::verdict::Status;
 use serde::Serialize;
@@ -64,12 +65,20 @@ impl Finished {
 }
 
 impl Output<'_> {
+    /// Fails if a result would replace a file that Mettle has not written.
+    pub(super) fn check(&self, shard: Shard) -> Result<(), String> {
+        let junit = self.flags.junit.clone().map(|path| (path, Kind::Junit));
+        let night = self.flags.nightly.as_ref().map(|it| (it.join(nightly::PAGE), Kind::Page));
+        let mut files = [(self.page_path(shard), Kind::Page)].into_iter().chain(junit).chain(night);
+        files
+            .try_for_each(|(path, kind)| mettle_output::check(&path, kind))
+            .map_err(|refusal| refusal.to_string())
+    }
+
     /// Replaces the files of an earlier sweep, so that a killed one does not leave a passing result behind.
     pub(super) fn begin(&self, tally: &Tally, shard: Shard) -> Result<(), String> {
-        let _ = std::fs::remove_file(self.page_path(shard));
-        if let Some(directory) = &self.flags.nightly {
-            std::fs::create_dir_all(directory).map_err(|cause| unwritten(directory, &cause))?;
-        }
+        mettle_output::remove(&self.page_path(shard), Kind::Page);
+        self.flags.nightly.as_deref().map_or(Ok(()), nightly::begin)?;
         self.write_junit(tally, tally.incompleteness().as_deref())
     }
 
@@ -97,9 +106,9 @@ impl Output<'_> {
         let path = self.page_path(shard);
         let html = self.render(&finished, shortfall.as_slice(), &remarks.sections);
         // The page only repeats the summary, so the verdict stands without it.
-        match std::fs::create_dir_all(self.directory).and_then(|()| std::fs::write(&path, html)) {
+        match mettle_output::write_with_parents(&path, Kind::Page, html) {
             Ok(()) => finished.page = Some(path.display().to_string()),
-            Err(cause) => finished.footer.push(format!("warning: {}", unwritten(&path, &cause))),
+            Err(error) => finished.footer.push(format!("warning: {error}")),
         }
         finished.footer.extend(finished.page.iter().map(|page| format!("page {page}")));
         finished.errors.extend(self.write_junit(tally, shortfall.as_deref()).err());
@@ -126,8 +135,8 @@ impl Output<'_> {
 
     fn write_junit(&self, tally: &Tally, shortfall: Option<&str>) -> Result<(), String> {
         let (Some(path), Some(junit)) = (&self.flags.junit, &tally.junit) else { return Ok(()) };
-        std::fs::write(path, junit.print(self.name, shortfall))
-            .map_err(|cause| unwritten(path, &cause))
+        mettle_output::write(path, Kind::Junit, junit.print(self.name, shortfall))
+            .map_err(|error| error.to_string())
     }
 
     fn render(&self, finished: &Finished, problems: &[String], own_sections: &str) -> String {
@@ -162,6 +171,7 @@ impl Output<'_> {
         Night {
             verdict: verdict.to_owned(),
             command: self.command.clone(),
+            seeds: summary.seeds.clone(),
             sweep: Totals {
                 runs: summary.runs,
                 pass: summary.pass,
@@ -218,8 +228,4 @@ fn exit_code(summary: &Summary, remarks: &Remarks, has_shortfall: bool) -> u8 {
     } else {
         0
     }
-}
-
-fn unwritten(path: &Path, cause: &std::io::Error) -> String {
-    format!("cannot write {}: {cause}", path.display())
 }

@@ -77,7 +77,7 @@ impl Scratch {
         Output {
             flags,
             directory: &self.0,
-            name: "sweep",
+            name: "mettle sweep",
             command,
             shrink_command: |_| String::new(),
         }

@@ -26,9 +26,12 @@ pub fn draft(report: &Path, verdict: &Verdict, finding: &Finding, with_others: b
     let releases: Vec<String> =
         releases.chain((system == "mettle").then(|| "mettled".to_owned())).collect();
     let mut text = format!(
-        "[[failure]]\nname = \"{}\"\nlink = \"\"\ndiagnosis = \"\"\nreleases = {releases:?}\n",
+        "[[failure]]\nname = \"{}\"\nlink = \"\"\ndiagnosis = \"\"\n",
         checks::id(&finding.checker).replace(['.', '_'], "-")
     );
+    if !releases.is_empty() {
+        let _ = writeln!(text, "releases = {releases:?}");
+    }
     if system == "mettle" {
         text += "# The shrunk scenario, copied to scenarios/open/.\nscenario = \"\"\n";
     }

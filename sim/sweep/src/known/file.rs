@@ -34,6 +34,8 @@ pub(super) struct Entry {
     link: String,
     #[serde(default)]
     diagnosis: String,
+    /// The releases of etcd, or `mettled`. Another system needs none.
+    #[serde(default)]
     releases: Vec<String>,
     pub(super) scenario: Option<String>,
     /// How often it may match in one run. The violations of one watcher count once.
@@ -74,6 +76,14 @@ impl Known {
         }
         Ok(Known { entries, text: text.to_owned() })
     }
+
+    /// Fails if an entry could match no run of etcd or `mettled`.
+    pub fn require_releases(self) -> Result<Known, String> {
+        match self.entries.iter().find(|entry| entry.releases.is_empty()) {
+            Some(entry) => Err(format!("entry {:?}: `releases` is empty", entry.name)),
+            None => Ok(self),
+        }
+    }
 }
 
 impl Entry {
@@ -90,7 +100,6 @@ impl Entry {
                 !(self.link.trim().is_empty() && self.diagnosis.trim().is_empty()),
                 "it needs a `link` or a `diagnosis`",
             ),
-            (!self.releases.is_empty(), "`releases` is empty"),
             (self.max_per_run != Some(0), "`max_per_run` must be at least 1"),
             (
                 self.max_percent_of_runs.is_none_or(|percent| (1..=100).contains(&percent)),

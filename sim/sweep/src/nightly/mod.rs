@@ -9,6 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use mettle_checker::display::{count, xml};
+use mettle_output::Kind;
 use mettle_reports::sweep::{Coverage, Failure, KnownRuns, Shrunk, page};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -18,6 +19,9 @@ use crate::known::Exposure;
 use sightings::Sighting;
 pub use totals::Totals;
 use trend::TREND_LENGTH;
+
+/// The name of the page.
+pub(crate) const PAGE: &str = "index.html";
 
 /// The results of one night.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -33,6 +37,9 @@ pub struct Night {
     pub commit: Option<String>,
     /// The command that made the record.
     pub command: String,
+    /// The seeds that were run, in the syntax of `--seeds`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub seeds: String,
     /// The totals of the runs.
     pub sweep: Totals,
     /// The failures by message, with paths relative to the page.
@@ -84,7 +91,7 @@ impl Night {
 
     /// Returns the lines that a sweep prints about its record in `directory`.
     pub(crate) fn lines(&self, directory: &Path) -> Vec<String> {
-        let page = format!("nightly page {}", directory.join("index.html").display());
+        let page = format!("nightly page {}", directory.join(PAGE).display());
         self.failures().into_iter().map(|(title, _)| title).chain([page]).collect()
     }
 }
@@ -144,12 +151,12 @@ pub fn publish<R: Serialize + AsMut<Night>>(
     let recent = &nights[nights.len().saturating_sub(TREND_LENGTH)..];
     let html = render(night, recent, &[problems, &unreadable].concat(), sections);
     let json = serde_json::to_string_pretty(record).expect("a record's keys are strings");
-    replace(directory, &name, &(json + "\n"))?;
+    write(&directory.join(name), Kind::Night, &(json + "\n"))?;
     // Shards that shared the directory had a record each before they were merged.
     for (old, _) in replaced.iter().skip(1) {
-        let _ = std::fs::remove_file(directory.join(old));
+        mettle_output::remove(&directory.join(old), Kind::Night);
     }
-    replace(directory, "index.html", &html)
+    write(&directory.join(PAGE), Kind::Page, &html)
 }
 
 /// Returns `DATE.json`, or a longer name if the date already has a record.
@@ -159,14 +166,22 @@ fn new_name(directory: &Path, night: &Night) -> String {
     if directory.join(&plain).exists() { format!("{}-{begun}.json", night.date) } else { plain }
 }
 
-/// Replaces a file atomically by a rename, because a nightly run may be killed at any time.
-pub fn replace(directory: &Path, name: &str, text: &str) -> Result<(), String> {
-    let path = directory.join(name);
-    let temporary = directory.join(format!("{name}.{}.part", std::process::id()));
-    std::fs::create_dir_all(directory)
-        .and_then(|()| std::fs::write(&temporary, text))
-        .and_then(|()| std::fs::rename(&temporary, &path))
-        .map_err(|cause| format!("cannot write {}: {cause}", path.display()))
+/// Gives a new directory a page, by which the runs that mount it know it for Mettle's.
+pub(crate) fn begin(directory: &Path) -> Result<(), String> {
+    let (path, subtitle) = (directory.join(PAGE), "The first sweep has not ended.");
+    if path.exists() {
+        return Ok(());
+    }
+    write(&path, Kind::Page, &page::document("unfinished", "Nightly run", subtitle, &[], ""))
+}
+
+/// Writes `junit.xml` beside the records.
+pub fn write_junit(directory: &Path, text: &str) -> Result<(), String> {
+    write(&directory.join("junit.xml"), Kind::Junit, text)
+}
+
+fn write(path: &Path, kind: Kind, text: &str) -> Result<(), String> {
+    mettle_output::write_with_parents(path, kind, text).map_err(|error| error.to_string())
 }
 
 fn render(night: &Night, recent: &[Night], problems: &[String], own_sections: &str) -> String {
@@ -181,6 +196,8 @@ fn render(night: &Night, recent: &[Night], problems: &[String], own_sections: &s
         sweep.rates_text()
     );
     let commit = night.commit.as_ref().map(|commit| format!(" at commit {}", xml(commit)));
+    let seeds =
+        (!night.seeds.is_empty()).then(|| format!(", which ran the seeds {}", xml(&night.seeds)));
     let sections = [
         page::group_section("New failures", new.into_iter()),
         if seen.is_empty() {
@@ -192,10 +209,11 @@ fn render(night: &Night, recent: &[Night], problems: &[String], own_sections: &s
         trend::trends(recent),
         own_sections.to_owned(),
         format!(
-            "<section><h2>Speed</h2><p>{}</p><p class=\"quiet\">The command{}:</p>\
+            "<section><h2>Speed</h2><p>{}</p><p class=\"quiet\">The command{}{}:</p>\
              <pre><code>{}</code></pre></section>\n",
             sweep.speed_text(),
             commit.unwrap_or_default(),
+            seeds.unwrap_or_default(),
             xml(&night.command),
         ),
     ];
@@ -219,8 +237,8 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("mettle-nights-{}", std::process::id()));
         let released = r#"{"verdict":"red","date":"2026-12-17","commit":"abc","seed_base":"x",
             "sweep":{"seeds":1,"runs":9},"groups":[{"checker":"header","count":1}],"sightings":{}}"#;
-        replace(&directory, "2026-12-17.json", released).unwrap();
-        replace(&directory, "2026-12-18.json", "{").unwrap();
+        write(&directory.join("2026-12-17.json"), Kind::Night, released).unwrap();
+        write(&directory.join("2026-12-18.json"), Kind::Night, "{").unwrap();
         let failure = serde_json::json!({ "checker": "header", "reason": "N < N", "count": 3 });
         let groups = vec![serde_json::from_value(failure).unwrap()];
         let mut night = Night { groups, ..Night::begun_at(vec![crate::now_ms()]) };

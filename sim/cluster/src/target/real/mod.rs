@@ -22,7 +22,6 @@ mod leader_poller;
 mod links;
 #[cfg(not(madsim))]
 mod members;
-mod orphans;
 #[cfg(not(madsim))]
 mod ports;
 #[cfg(not(madsim))]
@@ -46,7 +45,6 @@ pub use self::{
     environment::ClientPlatform, environment::Environment, leader_poller::Observer, links::Links,
     members::Cluster, process::Server, servers::Launched, stalls::Stalls,
 };
-pub use orphans::end_with_parent;
 pub use servers::RealServers;
 pub use settings::{Address, Allowed, Endpoints, Real, Servers};
 pub(crate) use supported_faults::can_inject;

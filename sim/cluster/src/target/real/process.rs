@@ -11,7 +11,6 @@ use mettle_world::member::Member;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use super::orphans::end_with_parent;
 use super::ports::MemberAddresses;
 
 /// The server binary and its data location.
@@ -74,7 +73,7 @@ impl Server {
             .stdout(log.try_clone()?)
             .stderr(log)
             .process_group(0);
-        end_with_parent(&mut command, libc::SIGKILL);
+        mettle_sweep::child::end_with_parent(&mut command, libc::SIGKILL);
         command.spawn()
     }
 }
