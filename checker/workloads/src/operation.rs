@@ -37,6 +37,8 @@ pub struct Operation {
     pub commit: Option<i64>,
     /// Whether it is one of the reads after the recovery.
     pub is_final: bool,
+    /// Whether an `assign` moves its consumer to the start of each key: Jepsen's `:seek-to-beginning?`.
+    pub rewinds: bool,
 }
 
 impl Operation {
@@ -53,6 +55,7 @@ impl Operation {
             end,
             commit: None,
             is_final: false,
+            rewinds: false,
         }
     }
 
