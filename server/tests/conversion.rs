@@ -122,5 +122,6 @@ fn a_conversion_survives_every_crash_point() {
         member(&node)
     };
     let sim = Sim::processes(1, main).clients::<Caller>(1).scenario(SCENARIO);
-    sim.seeds(0..1).crash_points(300).run();
+    // An isolated node could not run `tar`. The member keeps no data in a static.
+    sim.single_process().seeds(0..1).crash_points(300).run();
 }

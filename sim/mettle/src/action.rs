@@ -67,7 +67,7 @@ impl Action {
         Action::of(name, Place::Beside, Some(Main::Command(Arc::new(command))))
     }
 
-    /// Runs an executable on the node, which must be a command or [isolated](crate::Sim::isolated). It has the mounts and
+    /// Runs an executable on the node, which must not be in a [single process](crate::Sim::single_process). It has the mounts and
     /// files of the node's own process.
     pub fn command_on_node(
         name: &'static str,

@@ -38,13 +38,12 @@
 //! // In a function with `#[test]`:
 //! Sim::cluster(3, |node: Node| async move { Ok(my_kv::serve(node.addr(4000), node.data_dir()).await?) })
 //!     .clients::<Client>(4)
-//!     .isolated()
 //!     .faults("partition, power_loss")
 //!     .seeds(0..200)
 //!     .run();
 //! ```
 //!
-//! With [`Sim::isolated`], each node is a process with its own statics. [`Sim::commands`] runs executables in any
+//! Each start of a node is a new process, with its own statics. [`Sim::commands`] runs executables in any
 //! language, and the command `mettle` does so without any Rust.
 //!
 //! The [`models`] also have transactions, sets, counters, banks, queues, locks and logs with offsets, and a
@@ -52,7 +51,7 @@
 //! [final checks](Sim::final_check) instead. Its own code may use [`always!`], [`sometimes!`], [`probe!`] and
 //! [`buggify!`], from the crate `mettle-probes`.
 //!
-//! Requires Linux with glibc. `docs/any-system.md` in Mettle's repository is the manual.
+//! Requires x86-64 Linux with glibc and ptrace. `docs/any-system.md` in Mettle's repository is the manual.
 
 mod action;
 mod answer;

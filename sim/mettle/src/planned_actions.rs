@@ -70,7 +70,7 @@ pub(crate) fn validate(system: &System) -> Result<(), String> {
         } else if action.place == Place::On
             && !nodes.into_iter().all(|member| system.is_traced(member))
         {
-            "runs on a node, which must be a command or `.isolated()`"
+            "runs on a node, which needs a process of its own: remove `.single_process()`"
         } else if action.place == Place::Restart && action.undo.is_some() {
             "is a restart, which has no `undo`"
         } else {

@@ -54,7 +54,8 @@ pub(crate) struct Rules {
     pub(crate) file_system: FileSystem,
     /// The calls of `Sim::run` that precede this simulation in its test.
     pub(crate) earlier_runs: u32,
-    /// Whether each Rust node is a process of its own, and the variables that it then has.
+    /// Whether each Rust node is a process of its own, and the variables that it then has. A `Sim` sets this,
+    /// but a report that lacks it ran in one process.
     pub(crate) is_isolated: bool,
     pub(crate) environment: BTreeMap<String, String>,
     pub(crate) allows_shared_wakeups: bool,

@@ -145,10 +145,15 @@ pub(crate) fn require_limits(system: &System) -> Result<(), String> {
     } else if let Some(role) = system.roles().iter().find(|role| role.nodes == 0) {
         format!("the role `{}` has no nodes", role.name)
     } else if system.rules.is_isolated && system.is_engine() && !system.workload.has_format() {
-        "an isolated engine sends its replies to another process: set its model's `REPLY_FORMAT`"
+        "an engine sends its replies to another process: derive `Serialize` and `Deserialize` for its model's `Reply`, \
+         and add `const REPLY_FORMAT: Option<ReplyFormat<Self::Reply>> = Some(ReplyFormat::JSON);` to the model"
             .to_owned()
-    } else if !system.rules.is_isolated && !system.rules.environment.is_empty() {
-        "`.env()` needs `.isolated()`; a command has its own `env`".to_owned()
+    } else if !system.rules.environment.is_empty()
+        && (system.is_single_process() || !system.has_rust_nodes())
+    {
+        "`.env()` is for isolated Rust nodes: those of `.single_process()` have the test's variables, and a command \
+         has its own `env`"
+            .to_owned()
     } else if !system.is_engine() && system.roles().iter().all(Role::joins_later) {
         "all nodes join later: let at least one start at once".to_owned()
     } else {
@@ -167,7 +172,7 @@ fn require_nodes(script: &Script, system: &System) -> Result<(), String> {
     } else if script.phase != Phase::Restart
         && !nodes.into_iter().all(|member| system.is_traced(member))
     {
-        "runs on a node, which must be a command or `.isolated()`"
+        "runs on a node, which needs a process of its own: remove `.single_process()`"
     } else {
         return Ok(());
     };

@@ -41,6 +41,8 @@ pub(crate) struct System {
     pub(crate) role_targets: Vec<RoleTarget>,
     /// The assertions of its programs that faults can wait for.
     pub(crate) probes: Vec<&'static str>,
+    /// Whether the test has called `Sim::isolated`.
+    pub(crate) demands_isolation: bool,
     pub(crate) rules: Rules,
 }
 
@@ -60,6 +62,7 @@ impl System {
             actions,
             role_targets,
             probes,
+            demands_isolation: false,
             rules,
         }
     }
@@ -99,6 +102,16 @@ impl System {
     pub(crate) fn is_traced(&self, member: Member) -> bool {
         self.rules.is_isolated
             || self.role_of(member).is_some_and(|role| matches!(role.main, role::Main::Command(_)))
+    }
+
+    /// Returns whether a node runs the test's own code, and not a command.
+    pub(crate) fn has_rust_nodes(&self) -> bool {
+        self.is_engine() || self.roles().iter().any(|it| matches!(it.main, role::Main::Function(_)))
+    }
+
+    /// Returns whether nodes are threads of the run's own process.
+    pub(crate) fn is_single_process(&self) -> bool {
+        self.has_rust_nodes() && !self.rules.is_isolated
     }
 
     pub(crate) fn joins_later(&self, member: Member) -> bool {

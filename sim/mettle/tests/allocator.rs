@@ -50,6 +50,10 @@ impl Engine for Store {
 
 #[test]
 fn runs_finish_and_repeat() {
-    let sim = Sim::engine::<Store>(2).faults("clock_step, clock_drift").seeds(0..2).twice();
+    let sim = Sim::engine::<Store>(2)
+        .single_process()
+        .faults("clock_step, clock_drift")
+        .seeds(0..2)
+        .twice();
     assert_eq!(sim.try_run().expect("the store is correct").runs, 2);
 }

@@ -13,11 +13,11 @@ pub fn reject(number: c_long) -> Outcome {
     let name = name(number);
     let reason = match name {
         "io_uring_setup" | "io_uring_enter" => "io_uring would use the real disk and network",
-        "clone" | "fork" | "vfork" => "a child process needs `.isolated()`",
-        "execve" | "execveat" => "another program needs `.isolated()`",
+        "clone" | "fork" | "vfork" => "a child process needs a node without `.single_process()`",
+        "execve" | "execveat" => "another program needs a node without `.single_process()`",
         _ if name.ends_with("xattr") => "the simulated disk has no extended attributes",
         "signalfd" | "signalfd4" | "alarm" | "setitimer" | "timer_create" | "shmget" | "semget"
-        | "pidfd_open" | "io_setup" => "it needs `.isolated()`",
+        | "pidfd_open" | "io_setup" => "it needs a node without `.single_process()`",
         _ => return escape(format!("system call {number} is not simulated")),
     };
     escape(format!("{name} is not simulated: {reason}"))

@@ -90,7 +90,7 @@ impl Sim {
     }
 
     /// Like [`Sim::final_check`], with a command that runs on each node of a role, beside its process and with its mounts.
-    /// The nodes must be commands or [isolated](Sim::isolated).
+    /// The nodes must not be in a [single process](Sim::single_process).
     #[track_caller]
     pub fn final_check_on(
         self,

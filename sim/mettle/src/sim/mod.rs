@@ -1,6 +1,7 @@
 //! The builder of a simulation test.
 
 mod checks;
+mod isolation;
 mod promises;
 
 use std::any::{type_name, type_name_of_val};
@@ -51,6 +52,9 @@ impl Cluster {
 ///
 /// Each run is a process of its own. The test program starts itself again, and that child runs the test up to this
 /// simulation. So the code before it runs in every child, except for earlier calls of [`Sim::run`].
+///
+/// Each start of a Rust node or an engine is a further such process, with fresh statics, unless the test chooses
+/// [`Sim::single_process`].
 #[must_use = "a simulation does nothing until it is run"]
 #[derive(Clone)]
 pub struct Sim(Test);
@@ -120,33 +124,13 @@ impl Sim {
         clients: Option<u16>,
         site: &'static Location<'static>,
     ) -> Sim {
-        Sim(Test::new(System::new(shape, workload, clients), site))
+        let mut system = System::new(shape, workload, clients);
+        system.rules.is_isolated = true;
+        Sim(Test::new(system, site))
     }
 
     fn with_type(mut self, name: &'static str) -> Sim {
         self.0.types.push(name);
-        self
-    }
-
-    /// Makes each start of a Rust node or an engine a new process, with fresh statics. This needs x86-64 and ptrace.
-    ///
-    /// That process repeats the test's code up to this simulation, on its simulated machine. So it has its own copy of
-    /// every captured value, and shares no memory with other nodes, clients or conditions.
-    pub fn isolated(mut self) -> Sim {
-        self.0.system.rules.is_isolated = true;
-        self
-    }
-
-    /// Sets an environment variable in each [isolated](Sim::isolated) process, which inherits none. Reports record it.
-    pub fn env(mut self, name: &str, value: impl ToString) -> Sim {
-        self.0.system.rules.environment.insert(name.to_owned(), value.to_string());
-        self
-    }
-
-    /// Lets nodes that are not [isolated](Sim::isolated) wake each other's threads through memory, as with a channel in
-    /// place of the network. By default that gives a warning, because a shared thread pool would use the wrong disk.
-    pub fn allow_shared_wakeups(mut self) -> Sim {
-        self.0.system.rules.allows_shared_wakeups = true;
         self
     }
 

@@ -152,6 +152,7 @@ impl Runner {
         let rules = &mut self.test.system.rules;
         *rules = Rules::of_report(report).map_err(Problem::Error)?.unwrap_or_else(|| Rules {
             file_system: FileSystem::Posix,
+            is_isolated: false,
             has_powersafe_overwrite: self.test.has_garbage == Some(false),
             ..rules.clone()
         });

@@ -96,7 +96,11 @@ pub struct Summary {
 impl Summary {
     pub(super) fn new(runner: &Runner) -> Result<Summary, Problem> {
         let Runner { test, name, .. } = runner;
-        let summary = Summary { test: name.clone(), unreached: sites(), ..Summary::default() };
+        let mut summary = Summary { test: name.clone(), unreached: sites(), ..Summary::default() };
+        if test.system.is_single_process() {
+            let note = "single process: statics were shared, and survived each restart";
+            summary.notes.insert((false, note.to_owned()), 0);
+        }
         let Plans::Drawn(scenario) = &runner.plans else {
             let ignored_keys = test.options.keys().map(ToString::to_string).collect();
             return Ok(Summary { ignored_keys, ..summary });

@@ -16,7 +16,10 @@ fn versioned(node: &Node) -> Result<(), Error> {
 }
 
 fn cluster() -> Sim {
-    Sim::processes(3, |node| versioned(&node)).without_model().final_check(async |_| Ok(()))
+    Sim::processes(3, |node| versioned(&node))
+        .without_model()
+        .single_process()
+        .final_check(async |_| Ok(()))
 }
 
 #[test]
@@ -53,7 +56,7 @@ fn an_action_that_cannot_run_is_rejected() {
     rejects(with(Action::restart("kill")), "has the name of a kind of fault");
     rejects(with(Action::restart("upgrade").role("proxy")), "names a role that no node has");
     let command = |_| mettle::Command::new("true");
-    rejects(with(Action::command_on_node("vacuum", command)), "must be a command or `.isolated()`");
+    rejects(with(Action::command_on_node("vacuum", command)), "remove `.single_process()`");
 }
 
 #[test]

@@ -11,6 +11,7 @@ fn methods_replace_the_keys_of_a_scenario() {
     let scenario =
         "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 1\n[traffic]\nduration = '1s'\npace = '1ms'";
     let sim = Sim::engine::<Cache>(1)
+        .single_process()
         .duration(ms(5000))
         .pace(ms(500))
         .keys(1)
@@ -74,7 +75,11 @@ fn a_caught_panic_is_counted_if_it_is_allowed() {
 
 #[test]
 fn a_swarm_leaves_a_cluster_time_to_be_steady() {
-    let sim = Sim::cluster(2, serve).clients::<Remote>(1).faults("pause").without_buggify();
+    let sim = Sim::cluster(2, serve)
+        .clients::<Remote>(1)
+        .single_process()
+        .faults("pause")
+        .without_buggify();
     let summary = sim.duration(ms(4000)).pace(ms(600)).keys(1).seeds(2..4).try_run().unwrap();
     assert!(summary.faults > 2 && !summary.to_string().contains("not checked"), "{summary}");
 }

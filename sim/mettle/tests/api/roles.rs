@@ -31,7 +31,9 @@ fn gossip(node: &Node, rounds: u32) -> Result<(), Error> {
 
 fn gossiping(rounds: u32) -> Sim {
     let cluster = Sim::processes(4, move |node| gossip(&node, rounds)).without_model();
-    cluster.eventually("heard", |heard: &Numbers| heard.values().all(|count| *count == 4))
+    cluster
+        .single_process()
+        .eventually("heard", |heard: &Numbers| heard.values().all(|count| *count == 4))
 }
 
 #[test]

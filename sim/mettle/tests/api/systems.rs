@@ -21,11 +21,12 @@ pub(crate) fn idle() -> Result<(), Error> {
     }
 }
 
-/// Limits a test to one seed of two seconds, with these faults.
+/// Limits a test to one seed of two seconds, with these faults. A single process keeps it fast.
 pub(crate) fn short(sim: Sim, nodes: u32, faults: &str) -> Sim {
     let scenario =
         format!("title = 't'\nwhy = 'w'\nfault = [{faults}]\n[cluster]\nmembers = {nodes}\n");
-    sim.scenario(&scenario)
+    sim.single_process()
+        .scenario(&scenario)
         .duration(ms(2000))
         .converge_within(ms(3000))
         .seeds(0..1)

@@ -70,7 +70,7 @@ impl Client for Connection {
 #[test]
 fn network_and_clock_faults_are_survived_and_repeat_exactly() {
     let faults = "partition, slow_link, reset, isolate_client, flap, swizzle, loss, bandwidth, connect_hang, pause, suspend, slow_cpu, clock_drift";
-    let sim = Sim::cluster(3, |node| serve(node, false)).clients::<Connection>(3);
+    let sim = Sim::cluster(3, |node| serve(node, false)).clients::<Connection>(3).single_process();
     let sim = sim.pace(std::time::Duration::from_millis(250));
     let summary = sim.faults(faults).seeds(0..4).twice().try_run().unwrap();
     assert!(summary.operations > 500 && summary.effective_faults > 4, "{summary}");
@@ -81,6 +81,7 @@ fn a_stale_read_needs_no_fault() {
     let found = failure(
         Sim::cluster(3, |node| serve(node, true))
             .clients::<Connection>(3)
+            .single_process()
             .scenario(&scenario(3, "keys = 1")),
     );
     assert!(
@@ -95,6 +96,7 @@ fn a_fault_aims_at_the_reported_leader() {
     let found = failure(
         Sim::cluster(3, |node| serve(node, false))
             .clients::<Connection>(3)
+            .single_process()
             .scenario(&scenario(3, fault))
             .shrink_for(std::time::Duration::ZERO),
     );
@@ -107,6 +109,7 @@ fn faults_that_never_fire_do_not_pass() {
     error(
         Sim::cluster(3, |node| serve(node, false))
             .clients::<Connection>(1)
+            .single_process()
             .scenario(&scenario(3, fault))
             .seeds(0..2),
         "nothing was tested",
@@ -115,10 +118,11 @@ fn faults_that_never_fire_do_not_pass() {
 
 #[test]
 fn a_test_has_one_system_and_some_seeds() {
-    let first = Sim::cluster(1, |node| serve(node, false)).clients::<Connection>(1);
+    let first =
+        Sim::cluster(1, |node| serve(node, false)).clients::<Connection>(1).single_process();
     error(first.seeds(3..3), "the range of seeds is empty");
     error(
-        Sim::cluster(1, |node| serve(node, true)).clients::<Connection>(1),
+        Sim::cluster(1, |node| serve(node, true)).clients::<Connection>(1).single_process(),
         "a test can have only one system",
     );
 }

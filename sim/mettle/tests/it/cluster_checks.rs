@@ -91,6 +91,7 @@ impl Client for Requests {
 fn cluster(quirk: Quirk, faults: &str) -> Sim {
     Sim::processes(3, move |node| serve(&node, quirk))
         .clients::<Requests>(2)
+        .single_process()
         .scenario(&with_faults(3, faults))
         .seeds(0..1)
 }

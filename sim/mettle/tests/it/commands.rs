@@ -31,6 +31,7 @@ fn the_commands_start_the_test_that_a_report_names() {
     let faults = "[[fault]]\nkind = 'slow_disk'\nat = '1s'\n[[fault]]\nkind = 'power_loss'\nkeep = 'none'\nat = '6s'";
     let report = failure(
         Sim::engine::<FileLog<NEVER_SYNCS>>(2)
+            .single_process()
             .scenario(&scenario(1, faults))
             .shrink_for(Duration::ZERO),
     )

@@ -60,7 +60,7 @@ impl<const BUG: u8> Engine for FileLog<BUG> {
 
 #[test]
 fn a_synced_log_survives_the_default_faults() {
-    let summary = Sim::engine::<FileLog<CORRECT>>(2).twice().try_run().unwrap();
+    let summary = Sim::engine::<FileLog<CORRECT>>(2).single_process().twice().try_run().unwrap();
     assert!(
         summary.runs == 10 && summary.effective_faults > 10 && summary.syncs > 1000,
         "{summary}"
@@ -69,7 +69,9 @@ fn a_synced_log_survives_the_default_faults() {
 
 #[test]
 fn a_log_that_is_not_synced_is_caught() {
-    let found = failure(Sim::engine::<FileLog<NEVER_SYNCS>>(2).faults("power_loss").seeds(0..50));
+    let found = failure(
+        Sim::engine::<FileLog<NEVER_SYNCS>>(2).single_process().faults("power_loss").seeds(0..50),
+    );
     assert!(
         found.check == "linearizability" && found.faults == 1 && found.operations < 5,
         "{found}"
@@ -79,7 +81,10 @@ fn a_log_that_is_not_synced_is_caught() {
 #[test]
 fn a_log_that_acknowledges_during_its_sync_is_caught() {
     let found = failure(
-        Sim::engine::<FileLog<DOES_NOT_AWAIT_ITS_SYNC>>(2).faults("power_loss").seeds(0..50),
+        Sim::engine::<FileLog<DOES_NOT_AWAIT_ITS_SYNC>>(2)
+            .single_process()
+            .faults("power_loss")
+            .seeds(0..50),
     );
     // An earlier outage can remain, if it delays the appends until just before the power loss.
     assert!(
@@ -93,6 +98,7 @@ const BRIEF: &str = "title = 'Brief'\nwhy = 'Few crash points.'\n[cluster]\nmemb
 #[test]
 fn a_synced_log_survives_every_crash_point() {
     let summary = Sim::engine::<FileLog<CORRECT>>(1)
+        .single_process()
         // Entries share sectors, so garbage in one would destroy entries that were synced.
         .powersafe_overwrite()
         .scenario(BRIEF)
@@ -108,6 +114,7 @@ fn a_synced_log_survives_every_crash_point() {
 fn crash_points_find_a_directory_that_is_not_synced() {
     let found = failure(
         Sim::engine::<FileLog<DOES_NOT_SYNC_ITS_DIRECTORY>>(1)
+            .single_process()
             .powersafe_overwrite()
             .scenario(BRIEF)
             .seeds(0..1)

@@ -101,7 +101,7 @@ pub(crate) fn fails(sim: Sim, check: &str, parts: &[&str]) -> Failure {
 }
 
 fn slots<const BUG: u8>(faults: &str) -> Sim {
-    Sim::engine::<Slots<BUG>>(2).scenario(&with_faults(1, faults)).seeds(0..1)
+    Sim::engine::<Slots<BUG>>(2).single_process().scenario(&with_faults(1, faults)).seeds(0..1)
 }
 
 const KILL: &str = "{ kind = 'kill', at = '2s', for = '1s' }";
@@ -196,7 +196,7 @@ fn a_run_without_a_success_does_not_pass() {
 fn the_summary_names_ignored_keys() {
     let summary =
         slots::<CORRECT>("").scenario(&(with_faults(1, KILL) + "watchers = 3")).try_run().unwrap();
-    assert!(summary.to_string().ends_with("ignored scenario keys: traffic.watchers"), "{summary}");
+    assert!(summary.to_string().contains("ignored scenario keys: traffic.watchers;"), "{summary}");
 }
 
 #[test]

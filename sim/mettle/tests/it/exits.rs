@@ -60,7 +60,10 @@ fn main(node: Node) -> Result<(), Error> {
 fn with_fault(kind: &str, node: u32) -> Sim {
     let fault = format!("{{ kind = {kind}, target = 'm{node}', at = '1s' }}");
     let sim = Sim::processes(5, main).without_model().blocking_final_check(|_| Ok(()));
-    sim.scenario(&with_faults(5, &fault)).duration(Duration::from_secs(4)).seeds(0..1)
+    sim.single_process()
+        .scenario(&with_faults(5, &fault))
+        .duration(Duration::from_secs(4))
+        .seeds(0..1)
 }
 
 #[track_caller]

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use mettle::models::map::{Map, Op, Reply};
 use mettle::{Answer, Client, Error, Failure, Node, Problem, Sim};
 
-// All simulated processes share the statics of the test program.
+// In a single process, all nodes and clients share these.
 static UNFINISHED: AtomicU32 = AtomicU32::new(0);
 static STORE: Mutex<BTreeMap<u64, u64>> = Mutex::new(BTreeMap::new());
 
@@ -56,6 +56,7 @@ pub(crate) fn program(
     };
     Sim::processes(nodes, main)
         .clients::<Waiting>(1)
+        .single_process()
         .scenario(&scenario(nodes, ""))
         .seeds(0..2)
         .twice()

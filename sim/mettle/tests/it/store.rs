@@ -104,6 +104,7 @@ const CRASHES: &str = "{ kind = 'power_loss', keep = 'subset', after = 'probe:fi
 
 fn table<O: Options + Send + Sync, const KIND: u8>(faults: &str) -> Sim {
     Sim::engine::<Table<O, KIND>>(4)
+        .single_process()
         .scenario(&with_faults(1, faults).replace("keys = 2", "keys = 6"))
         .seeds(0..1)
 }

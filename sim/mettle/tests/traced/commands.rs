@@ -61,6 +61,6 @@ fn a_shared_node_can_crash_beside_a_command() {
         Err(unsafe { std::ptr::without_provenance::<u8>(8).read_volatile() }.to_string().into())
     });
     let sleeping = Role::command("sleep", 1, |_| Command::new("sleep").arg(1000));
-    let sim = Sim::roles([sleeping, crashing]).without_model();
+    let sim = Sim::roles([sleeping, crashing]).without_model().single_process();
     failure(brief(sim, 2, &[]), &["m2 panicked: SIGSEGV"]);
 }

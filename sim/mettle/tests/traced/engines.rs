@@ -51,25 +51,53 @@ impl<const SYNCS: bool> Engine for Cached<SYNCS> {
     }
 }
 
+/// Keeps a map only in a static.
+struct Forgetful;
+
+impl Engine for Forgetful {
+    type Model = Map;
+
+    fn open(_: &Node) -> Result<Forgetful, Error> {
+        Ok(Forgetful)
+    }
+
+    fn call(&self, op: Op) -> Answer<Reply> {
+        let mut map = CACHE.lock().unwrap();
+        Answer::Ok(match op {
+            Op::Get(key) => Reply::Value(map.get(&key).copied()),
+            Op::Put(key, value) => map.insert(key, value).map_or(Reply::Done, |_| Reply::Done),
+        })
+    }
+}
+
 #[test(needs(PTRACE))]
 fn a_sound_engine_survives_stops_errors_and_power_losses() {
     let stop = "kind = 'stop'\nat = '200ms'\nfor = '100ms'";
     let faults = [stop, POWER_LOSS, "kind = 'write_error'\nat = '700ms'\nfor = '300ms'"];
-    let sim = brief(Sim::engine::<Cached<true>>(2), 1, &faults).isolated();
+    let sim = brief(Sim::engine::<Cached<true>>(2), 1, &faults);
     let summary = sim.twice().try_run().unwrap();
     assert!(summary.stops == 1 && summary.errors > 0 && summary.restarts == 3, "{summary}");
+    assert!(!summary.to_string().contains("single process"), "{summary}");
 }
 
 #[test(needs(PTRACE), slow)]
 fn a_sound_engine_survives_its_crash_points() {
-    let sim = brief(Sim::engine::<Cached<true>>(2), 1, &[]).isolated();
+    let sim = brief(Sim::engine::<Cached<true>>(2), 1, &[]);
     let summary = sim.crash_points(10).try_run().unwrap();
     assert!(summary.runs > 10 && summary.restarts >= 10, "{summary}");
 }
 
+#[test(needs(PTRACE))]
+fn only_a_single_process_hides_a_lost_write_and_its_summary_says_so() {
+    let kill = "kind = 'kill'\nat = '900ms'\nfor = '50ms'";
+    let sim = brief(Sim::engine::<Forgetful>(1), 1, &[kill]).keys(1).without_holds();
+    failure(sim.clone(), &["linearizability"]);
+    assert_has(&sim.single_process().try_run().unwrap().to_string(), &["; single process: "]);
+}
+
 #[test(needs(PTRACE), slow)]
-fn a_write_that_only_a_static_keeps_is_lost() {
-    let sim = brief(Sim::engine::<Cached<false>>(2), 1, &[POWER_LOSS]).isolated();
+fn the_tools_explain_a_write_that_only_a_static_kept() {
+    let sim = brief(Sim::engine::<Cached<false>>(2), 1, &[POWER_LOSS]);
     let sim = sim.shrink_for(Duration::from_mins(10));
     let report = &failure(sim, &["linearizability", "to 1 fault, 1 operation"]).report;
     assert_has(&cargo_mettle("why", &[report]), &["cause: removing it lets the run pass"]);
@@ -101,5 +129,5 @@ fn a_script_remembers_across_a_crash() {
             assert_eq!(context.recall("bytes")?, Some(vec![7; 1200]));
             Ok(())
         });
-    brief(sim, 1, &[POWER_LOSS]).isolated().run();
+    brief(sim, 1, &[POWER_LOSS]).run();
 }

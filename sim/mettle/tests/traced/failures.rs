@@ -15,11 +15,10 @@ fn culprit(main: fn()) {
 }
 
 fn isolated(main: fn()) -> Sim {
-    let sim = program(1, &[], move |_| {
+    program(1, &[], move |_| {
         culprit(main);
         Ok(())
-    });
-    sim.isolated()
+    })
 }
 
 #[test(needs(PTRACE), slow)]

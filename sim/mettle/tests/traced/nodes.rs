@@ -1,4 +1,4 @@
-//! Isolated nodes of a cluster, and what goes wrong without isolation.
+//! Isolated nodes of a cluster, and what goes wrong in a single process.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +22,8 @@ fn each_start_has_fresh_statics() {
         mettle::always!(STARTS.fetch_add(1, Relaxed) == 0);
         Ok(())
     });
-    assert_eq!(sim.isolated().twice().try_run().unwrap().restarts, 1);
+    assert_eq!(sim.clone().twice().try_run().unwrap().restarts, 1);
+    sim.isolated().allow_shared_wakeups().run();
 }
 
 #[test(needs(PTRACE))]
@@ -40,8 +41,11 @@ fn a_global_pool_needs_isolation() {
         Ok(())
     })
     .invariant("has its file", |all: &BTreeMap<u64, bool>| all.values().all(|it| *it));
-    failure(sim.clone(), &["false on m2", "warning: the nodes share", "`.isolated()`"]);
-    sim.isolated().run();
+    failure(
+        sim.clone().single_process(),
+        &["false on m2", "warning: the nodes share", "remove `.single_process()`"],
+    );
+    sim.run();
 }
 
 #[test(needs(PTRACE))]
@@ -51,8 +55,8 @@ fn a_c11_thread_needs_isolation() {
         Ok(())
     })
     .invariant("result", |all: &BTreeMap<u64, i32>| all.values().all(|result| *result == 7));
-    error(sim.clone(), &["`pthread_create` did not start needs `.isolated()`"]);
-    sim.isolated().twice().run();
+    error(sim.clone().single_process(), &["`pthread_create` did not start needs a node without"]);
+    sim.twice().run();
 }
 
 #[allow(unsafe_code, reason = "calls libc")]
@@ -86,8 +90,8 @@ fn a_shared_channel_passes_with_a_warning() {
         sleep_ms(100);
         Ok(sender.send(())?)
     });
-    let warned = sim.clone().try_run().unwrap();
-    assert_has(&warned.to_string(), &["warning: the nodes share", "`.isolated()`"]);
+    let warned = sim.clone().single_process().try_run().unwrap();
+    assert_has(&warned.to_string(), &["warning: the nodes share", "remove `.single_process()`"]);
     let allowed = sim.allow_shared_wakeups().try_run().unwrap();
     assert!(!allowed.to_string().contains("the nodes share"), "{allowed}");
     assert_eq!(allowed.hash, warned.hash);
@@ -103,7 +107,7 @@ fn shared_nodes_may_wait_for_the_same_lock() {
         sleep_ms(10);
         Ok(())
     });
-    let summary = sim.try_run().unwrap();
+    let summary = sim.single_process().try_run().unwrap();
     assert!(!summary.to_string().contains("the nodes share"), "{summary}");
 }
 
@@ -119,7 +123,6 @@ fn a_paused_node_answers_late() {
         assert!((390..450).contains(&begun.elapsed().as_millis()));
         Ok(())
     })
-    .isolated()
     .run();
 }
 
@@ -138,7 +141,7 @@ fn a_stop_reaches_only_its_node() {
         "kind = 'stop'\ntarget = 'm1'\nat = '100ms'\nfor = '100ms'",
         "kind = 'stop'\ntarget = 'leader'\nat = '500ms'\nfor = '100ms'",
     ];
-    let summary = brief(cluster.without_model(), 3, &faults).isolated().try_run().unwrap();
+    let summary = brief(cluster.without_model(), 3, &faults).try_run().unwrap();
     assert_eq!((summary.stops, summary.restarts), (2, 2));
 }
 
@@ -152,7 +155,6 @@ fn a_fault_starts_at_a_probe() {
         assert!(!fs::exists("after")?);
         Ok(())
     })
-    .isolated()
     .run();
 }
 
@@ -165,18 +167,19 @@ fn a_node_has_only_the_given_variables_and_files() {
             assert!(fs::read_to_string(MANIFEST)?.starts_with("[package]"));
             Ok(())
         });
-        sim.isolated().env("LEVEL", level).allow_reading(MANIFEST).run();
+        sim.env("LEVEL", level).allow_reading(MANIFEST).run();
     }
+    error(program(1, &[], |_| Ok(())).single_process().env("LEVEL", "info"), &["`.env()` is for"]);
 }
 
 #[test(needs(PTRACE))]
 fn a_failure_before_the_simulation_is_not_the_systems() {
     fs::read("Cargo.toml").expect("a fixture");
-    error(program(1, &[], |_| Ok(())).isolated(), &["did not reach its simulation", "a fixture"]);
+    error(program(1, &[], |_| Ok(())), &["did not reach its simulation", "a fixture"]);
 }
 
 #[test(needs(PTRACE))]
 fn a_misuse_has_no_verdict() {
     let sim = program(1, &[], |_| Err(mettle::buggify!("odd", f64::NAN).to_string().into()));
-    error(sim.isolated(), &["the probability is NaN"]);
+    error(sim, &["the probability is NaN"]);
 }

@@ -78,7 +78,7 @@ impl Sys<'_> {
     /// Returns the sorted entries of a directory outside the mounts.
     pub(super) fn list_outside(&mut self, path: &str) -> Outcome<BTreeSet<String>> {
         if !self.is_isolated() {
-            return escape("a real directory can be listed only with `.isolated()`");
+            return escape("a real directory can be listed only without `.single_process()`");
         }
         let points = self.layout().points.iter().map(String::as_str);
         let fixed = points.chain(DEVICES).chain(generated::paths());

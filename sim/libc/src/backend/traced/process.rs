@@ -197,7 +197,8 @@ impl Process {
         if !inbox.has_started {
             reason = format!(
                 "an isolated node did not reach its simulation: {reason}; it repeats the test's earlier code on its \
-                 simulated machine, which has only the files of `.allow_reading()` and the variables of `.env()`\n    {}",
+                 simulated machine, which has only the files of `.allow_reading()` and the variables of `.env()`; \
+                 with `.single_process()`, no node repeats that code\n    {}",
                 inbox.tail(usize::MAX).join("\n    ")
             );
         }
