@@ -30,7 +30,7 @@ pub(crate) struct Search {
 
 /// Returns the rule of the paths that can form a cycle of this kind, or a worse one. The bit of `G-single` says that
 /// the path has an `rw` edge, and that of `G-nonadjacent` that it ends with one.
-fn rule(kind: Kind, order: Order) -> impl Rule {
+pub(crate) fn rule(kind: Kind, order: Order) -> impl Rule {
     move |bit, dependency| match dependency {
         Dependency::WriteRead if kind == Kind::G0 => None,
         Dependency::Process if order < Order::Process => None,
@@ -55,20 +55,32 @@ pub(crate) fn search(graph: &Graph, level: Level) -> Search {
     for order in Order::ALL.into_iter().filter(|order| *order <= level.order) {
         for kind in kinds.clone() {
             let decides = kind == Kind::GSingle && kind == widest;
-            let steps = SHORTENING_STEPS + 2 * graph.arcs.len();
-            let mut walker = Walker {
-                graph,
-                kind,
-                rule: rule(kind, order),
-                components: components(graph, kind, order),
-                reached: vec![Reached::NEVER; graph.vertices()],
-                steps_left: if decides { DECIDING_FACTOR * steps } else { steps },
-            };
-            search.cycles.extend(walker.shortest().map(|arcs| classify(graph, arcs)));
-            search.is_complete &= !decides || walker.steps_left > 0;
+            let (cycle, steps_left) =
+                shortest(graph, kind, order, if decides { DECIDING_FACTOR } else { 1 });
+            search.cycles.extend(cycle);
+            search.is_complete &= !decides || steps_left > 0;
         }
     }
     search
+}
+
+/// Returns a short cycle of this kind, or a worse one. In a large graph it may miss a `G-single`.
+pub(crate) fn any(graph: &Graph, kind: Kind, order: Order) -> Option<Cycle> {
+    let mut kinds = [kind].into_iter().chain((kind == Kind::GSingle).then_some(Kind::G1c));
+    kinds.find_map(|kind| shortest(graph, kind, order, 1).0)
+}
+
+/// Returns the shortest cycle that it finds with `factor` times the usual steps, and the steps that are left.
+fn shortest(graph: &Graph, kind: Kind, order: Order, factor: usize) -> (Option<Cycle>, usize) {
+    let steps_left = factor * (SHORTENING_STEPS + 2 * graph.arcs.len());
+    let components = components(graph, kind, order);
+    if components.iter().all(|component| *component == NONE) {
+        return (None, steps_left);
+    }
+    let reached = vec![Reached::NEVER; graph.vertices()];
+    let mut walker =
+        Walker { graph, kind, rule: rule(kind, order), components, reached, steps_left };
+    (walker.shortest().map(|arcs| classify(graph, arcs)), walker.steps_left)
 }
 
 /// How a search has reached a vertex.

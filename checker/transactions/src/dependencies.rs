@@ -9,10 +9,11 @@ use crate::graph::Dependency::{Onward, Process, ReadWrite, Realtime, WriteRead, 
 use crate::graph::{Builder, Graph};
 use crate::history::{History, NONE};
 use crate::level::Order;
-use crate::report::Findings;
-use crate::{Model, Options, Outcome, register_order};
+use crate::register_order::Pair;
+use crate::{Model, Outcome};
 
-pub(crate) fn graph(history: &History, options: &Options, findings: &mut Findings) -> Graph {
+/// `pairs` has what is known of the order of a register's versions, or of the unread appends to a list. It is sorted.
+pub(crate) fn graph(history: &History, order: Order, pairs: &[Pair]) -> Graph {
     let mut graph = Builder::new(history.entries.len());
     let readers = Readers::new(history);
     for &(state, reader) in &readers.0 {
@@ -21,16 +22,13 @@ pub(crate) fn graph(history: &History, options: &Options, findings: &mut Finding
         }
     }
     match history.model {
-        Model::ListAppend => lists(history, &readers, &mut graph),
-        Model::RwRegister => {
-            let order = register_order::infer(history, &options.assumptions, findings);
-            registers(history, &readers, &order, &mut graph);
-        }
+        Model::ListAppend => lists(history, &readers, pairs, &mut graph),
+        Model::RwRegister => registers(history, &readers, pairs, &mut graph),
     }
-    if options.level.order >= Order::Process {
+    if order >= Order::Process {
         processes(history, &mut graph);
     }
-    if options.level.order == Order::Realtime {
+    if order == Order::Realtime {
         realtime(history, &mut graph);
     }
     graph.finish()
@@ -57,6 +55,10 @@ impl Readers {
         Readers(pairs)
     }
 
+    fn has(&self, state: u32) -> bool {
+        self.0.binary_search_by_key(&state, |pair| pair.0).is_ok()
+    }
+
     fn of(&self, state: u32) -> Vec<u32> {
         let rest = &self.0[self.0.partition_point(|pair| pair.0 < state)..];
         rest.iter().take_while(|pair| pair.0 == state).map(|pair| pair.1).collect()
@@ -64,7 +66,7 @@ impl Readers {
 }
 
 /// Returns the transactions that may have written any of these versions, sorted.
-fn writers(history: &History, versions: impl Iterator<Item = u32>) -> Vec<u32> {
+pub(crate) fn writers(history: &History, versions: impl Iterator<Item = u32>) -> Vec<u32> {
     let mut writers: Vec<u32> = versions.filter_map(|version| history.writer(version)).collect();
     writers.sort_unstable();
     writers.dedup();
@@ -72,7 +74,11 @@ fn writers(history: &History, versions: impl Iterator<Item = u32>) -> Vec<u32> {
 }
 
 /// The longest read of a list gives the order of its versions. The appends that no read showed follow those.
-fn lists(history: &History, readers: &Readers, graph: &mut Builder) {
+fn lists(history: &History, readers: &Readers, pairs: &[Pair], graph: &mut Builder) {
+    for (older, newer) in pairs.iter().map(|pair| pair.versions) {
+        let [from, to] = [older, newer].map(|version| history.writer(version));
+        graph.connect(from.as_slice(), to.as_slice(), WriteWrite, older);
+    }
     for key in &history.keys {
         let versions = key.versions.values().copied();
         let unread =
@@ -89,19 +95,24 @@ fn lists(history: &History, readers: &Readers, graph: &mut Builder) {
     }
 }
 
-/// `order` has the pairs of versions of which the first is known to be older, sorted. `nil` precedes them all.
-fn registers(history: &History, readers: &Readers, order: &[(u32, u32)], graph: &mut Builder) {
-    for key in &history.keys {
-        let all = writers(history, key.versions.values().copied());
-        graph.connect(&readers.of(key.root), &all, ReadWrite, key.root);
-    }
+/// A key starts with `nil`, or with a value that nobody wrote. That precedes all other versions.
+fn registers(history: &History, readers: &Readers, pairs: &[Pair], graph: &mut Builder) {
     let mut states = vec![NONE; history.versions.len()];
+    let mut starts: Vec<u32> = history.keys.iter().map(|key| key.root).collect();
     for (index, state) in (0..).zip(&history.states).filter(|(_, state)| state.version != NONE) {
         states[state.version as usize] = index;
+        let key = history.versions[state.version as usize].key as usize;
+        if history.is_unwritten(state) && !readers.has(starts[key]) {
+            starts[key] = index;
+        }
     }
-    for pairs in order.chunk_by(|one, other| one.0 == other.0) {
-        let version = pairs[0].0;
-        let next = writers(history, pairs.iter().map(|pair| pair.1));
+    for (key, start) in history.keys.iter().zip(starts) {
+        let all = writers(history, key.versions.values().copied());
+        graph.connect(&readers.of(start), &all, ReadWrite, start);
+    }
+    for pairs in pairs.chunk_by(|one, other| one.versions.0 == other.versions.0) {
+        let version = pairs[0].versions.0;
+        let next = writers(history, pairs.iter().map(|pair| pair.versions.1));
         let state = states[version as usize];
         graph.connect(history.writer(version).as_slice(), &next, WriteWrite, version);
         graph.connect(&readers.of(state), &next, ReadWrite, state);
@@ -113,7 +124,7 @@ fn processes(history: &History, graph: &mut Builder) {
     for (index, head) in (0..).zip(history.heads()) {
         if let Some(&previous) = latest.get(&head.process)
             && head.outcome != Outcome::Aborted
-            && head.call.is_none_or(|call| history.head(previous).end < call)
+            && head.may_follow(history.head(previous))
         {
             graph.add(previous, index, Process, NONE);
         }

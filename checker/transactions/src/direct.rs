@@ -1,6 +1,6 @@
 //! Finds the anomalies that single reads and transactions show.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{History, NONE, State};
 use crate::level::Kind;
@@ -14,12 +14,15 @@ pub(crate) fn check(history: &History, assumptions: &[Assumption], findings: &mu
     check.aborted_writes();
     check.incompatible_orders();
     check.transactions();
-    let is_unwritten = |state: &&State| {
-        history.versions.get(state.version as usize).is_some_and(|found| found.writer == NONE)
-    };
-    let unwritten: Vec<&State> = history.states.iter().filter(is_unwritten).collect();
+    let mut unwritten: Vec<&State> =
+        history.states.iter().filter(|state| history.is_unwritten(state)).collect();
+    let all = unwritten.len();
     if history.model == Model::RwRegister && !assumptions.contains(&Assumption::EmptyStart) {
-        return unwritten.len() as u64;
+        // A key has one initial state.
+        let reads = history.steps.iter().filter(|step| !step.is_write);
+        let of_nil = reads.filter(|step| step.target == history.keys[step.key as usize].root);
+        let mut started: BTreeSet<u32> = of_nil.map(|step| step.key).collect();
+        unwritten.retain(|state| !started.insert(history.versions[state.version as usize].key));
     }
     if let Some(first) = unwritten.first() {
         let values = listing(unwritten.iter().map(|state| history.describe_version(state.version)));
@@ -27,7 +30,7 @@ pub(crate) fn check(history: &History, assumptions: &[Assumption], findings: &mu
             format!("T{reader} read a value that nobody wrote; never written: {values}")
         });
     }
-    0
+    (all - unwritten.len()) as u64
 }
 
 struct Check<'a> {

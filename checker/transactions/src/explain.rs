@@ -1,16 +1,57 @@
 //! Puts a cycle into words.
 
+use std::collections::BTreeSet;
+
 use crate::Model;
 use crate::cycles::Cycle;
 use crate::graph::{Arc, Dependency};
 use crate::history::History;
+use crate::register_order::{Link, Pair};
 use crate::report::{Anomaly, Edge};
 
-pub(crate) fn cycle(history: &History, cycle: &Cycle) -> Anomaly {
-    let edges: Vec<Edge> = cycle.arcs.iter().map(|arc| edge(history, arc)).collect();
+/// `pairs` is the order of versions from which the graph was built.
+pub(crate) fn cycle(history: &History, cycle: &Cycle, pairs: &[Pair]) -> Anomaly {
+    let mut edges: Vec<Edge> = cycle.arcs.iter().map(|arc| edge(history, arc)).collect();
     let summary = format!("{} transactions form a cycle, so no order explains them", edges.len());
-    let transactions = edges.iter().map(|edge| edge.from).collect();
+    let mut transactions: Vec<u64> = edges.iter().map(|edge| edge.from).collect();
+    let mut cited: BTreeSet<u64> = transactions.iter().copied().collect();
+    for (edge, arc) in edges.iter_mut().zip(&cycle.arcs) {
+        let Some(pair) = premise(history, arc, pairs) else { continue };
+        edge.sentence = format!("{} {}", edge.sentence, describe(history, pair));
+        let ids = pair.shown_by.map(|index| history.head(index).id);
+        transactions.extend(ids.into_iter().filter(|id| cited.insert(*id)));
+    }
     Anomaly { cycle: edges, ..Anomaly::new(summary, transactions) }
+}
+
+/// Returns the order of two versions on which an edge rests.
+fn premise<'a>(history: &History, arc: &Arc, pairs: &'a [Pair]) -> Option<&'a Pair> {
+    let older = match arc.kind {
+        Dependency::WriteWrite => arc.subject,
+        Dependency::ReadWrite => history.states[arc.subject as usize].version,
+        _ => return None,
+    };
+    let rest = &pairs[pairs.partition_point(|pair| pair.versions.0 < older)..];
+    let mut of_older = rest.iter().take_while(|pair| pair.versions.0 == older);
+    of_older.find(|pair| history.writer(pair.versions.1) == Some(arc.to))
+}
+
+fn describe(history: &History, Pair { versions, shown_by, link }: &Pair) -> String {
+    let [older, newer] = [versions.0, versions.1].map(|version| history.value_text(version));
+    let [first, second] = shown_by.map(|index| history.head(index).id);
+    let verb =
+        |version, index| if history.writer(version) == Some(index) { "wrote" } else { "read" };
+    let (saw, sees) = (verb(versions.0, shown_by[0]), verb(versions.1, shown_by[1]));
+    let then = match link {
+        Link::Update => "then".to_owned(),
+        Link::Process => format!("its client's later T{second}"),
+        Link::Realtime => format!("had committed before T{second}"),
+        Link::Commit => format!("T{second}, which committed later,"),
+        Link::Path => format!("T{second}, which must follow it,"),
+    };
+    format!(
+        "There {older} precedes {newer}, because T{first} {saw} {older} and {then} {sees} {newer}."
+    )
 }
 
 fn edge(history: &History, arc: &Arc) -> Edge {

@@ -78,6 +78,11 @@ impl Transaction {
     pub fn new(id: u64, process: u64, outcome: Outcome) -> Transaction {
         Transaction { id, process, outcome, call: None, end: id, commit: None, is_final: false }
     }
+
+    /// Returns false if it began before an earlier transaction of its client had ended.
+    pub(crate) fn may_follow(&self, earlier: &Transaction) -> bool {
+        self.call.is_none_or(|call| earlier.end < call)
+    }
 }
 
 #[derive(Debug)]
@@ -322,6 +327,11 @@ impl History {
     pub(crate) fn writer(&self, version: u32) -> Option<u32> {
         let writer = self.versions.get(version as usize)?.writer;
         (writer != NONE && self.head(writer).outcome != Outcome::Aborted).then_some(writer)
+    }
+
+    /// Returns whether a state ends with a value that no transaction wrote, not even one that aborted.
+    pub(crate) fn is_unwritten(&self, state: &State) -> bool {
+        self.versions.get(state.version as usize).is_some_and(|version| version.writer == NONE)
     }
 
     /// Returns the states that lead to a state, itself first and without the empty one.

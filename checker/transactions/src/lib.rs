@@ -23,6 +23,7 @@
 //! | `level` | the anomalies, and what each isolation level forbids |
 //! | `direct`, `durability` | the anomalies that need no graph |
 //! | `dependencies`, `register_order` | derive the graph's edges |
+//! | `implied_order`, `reach` | order the versions that no read orders, as the level demands |
 //! | `graph`, `cycles` | find a short cycle of each kind |
 //! | `explain` | puts a cycle into words |
 
@@ -33,8 +34,10 @@ mod durability;
 mod explain;
 mod graph;
 mod history;
+mod implied_order;
 mod level;
 mod options;
+mod reach;
 mod register_order;
 mod report;
 
@@ -51,10 +54,14 @@ pub fn check(history: &History, options: &Options) -> Report {
     let mut findings = Findings::new(options.level);
     let unwritten_values = direct::check(history, &options.assumptions, &mut findings);
     let unread_writes = durability::check(history, &mut findings);
-    let graph = dependencies::graph(history, options, &mut findings);
-    let search = cycles::search(&graph, options.level);
+    let assumed = register_order::assumed(history, &options.assumptions, &mut findings);
+    let search =
+        cycles::search(&dependencies::graph(history, options.level.order, &assumed), options.level);
     for cycle in &search.cycles {
-        findings.add(cycle.kind, cycle.order, || explain::cycle(history, cycle));
+        findings.add(cycle.kind, cycle.order, || explain::cycle(history, cycle, &assumed));
+    }
+    if findings.is_empty() {
+        implied_order::check(history, options.level, &assumed, &mut findings);
     }
     let mut report = findings.into_report();
     report.is_decided = search.is_complete || !report.anomalies.is_empty();

@@ -15,7 +15,7 @@ pub struct Report {
     pub is_decided: bool,
     /// The acknowledged writes that no read showed.
     pub unread_writes: u64,
-    /// The values of registers that nobody wrote. They count as written before the history began.
+    /// The values of registers that nobody wrote. One for each key counts as written before the history began.
     pub unwritten_values: u64,
     /// The committed transactions without a call, if the level depends on real time.
     pub untimed: u64,
@@ -121,6 +121,10 @@ impl Findings {
     /// Adds an anomaly that is no cycle of transactions.
     pub(crate) fn add_direct(&mut self, kind: Kind, describe: impl FnOnce() -> Anomaly) {
         self.add(kind, Order::None, describe);
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.found.is_empty()
     }
 
     pub(crate) fn into_report(self) -> Report {

@@ -36,6 +36,19 @@ const CASES: &[(&str, Model, &str, &str)] = &[
     ("G-nonadjacent-item", ListAppend, "x+1 | y+1 | x=1 y= | x= y=1", "si rr s"),
     ("G2-item", ListAppend, "x= y+1 | y= x+1", "rr s"),
     ("G2-item", RwRegister, "x= y+1 | y= x+1", "rr s"),
+    // The order of a register's versions follows from the level.
+    ("G2-item", RwRegister, "x+1 y+1 | x=1 y=1 x+2 | x=1 y=1 y+2", "rr s"),
+    ("G-single-item", RwRegister, "x+1 | x=1 x+2 y+1 | x=1 y=1", SKEW),
+    ("G-single-item", RwRegister, "x+1 y+1 | x+2 y+2 | x=1 y=2", SKEW),
+    ("G-single-item", RwRegister, "x+1 y+1 | y=1 z+1 | z=1 x+2 v+1 | v=1 u+1 | u=1 x=1", SKEW),
+    ("G-single-item-process", RwRegister, "p1 x+1 | later p1 x+2 | later p1 x=1", SKEW),
+    ("G-single-item-realtime", RwRegister, "x+1 | later x+2 | later x=1", SKEW),
+    ("G-single-item-realtime", RwRegister, "x+1 | x+2 | later x=1 | later x=2", SKEW),
+    // A key starts with one value that nobody wrote, at most.
+    ("G-single-item", RwRegister, "y=1 x+1 y+2 | x=1 y=1", SKEW),
+    ("G-single-item-realtime", RwRegister, "x+1 | later x=7", SKEW),
+    ("garbage-read", RwRegister, "x= | x=7", ALL),
+    ("garbage-read", RwRegister, "x=7 | x=8", ALL),
     ("G0-process", ListAppend, "p1 x+1 | later p1 x+2 | x=21", ALL),
     ("G0-realtime", ListAppend, "x+1 | later x+2 | x=21", ALL),
     ("G1c-process", ListAppend, "p1 x=1 | later p1 x+1", COMMITTED),
@@ -102,7 +115,6 @@ fn write_skew_through_real_time_is_forbidden_only_with_it() {
 #[test]
 fn an_order_of_versions_needs_its_assumption() {
     for (assumption, text, name) in [
-        ("wfr-keys", "x+1 | x=1 x+2 y+1 | x=1 y=1", "G-single-item"),
         ("sequential-keys", "p1 x+1 | later p1 x+2 | later p1 x=1", "cyclic-versions"),
         ("linearizable-keys", "x+1 | later x+2 | later x=1", "cyclic-versions"),
         ("linearizable-keys", "x+1 | later x=", "cyclic-versions"),
@@ -112,6 +124,10 @@ fn an_order_of_versions_needs_its_assumption() {
         assert_eq!(names(&report(RwRegister, text, "serializable", &[])), [""; 0], "{text}");
         assert_eq!(names(&report(RwRegister, text, "serializable", &[assumption])), [name]);
     }
+    let cyclic = "x=2 x+1 | x=1 x+2";
+    assert_eq!(names(&report(RwRegister, cyclic, "read-uncommitted", &[])), [""; 0]);
+    let report_of_cyclic = report(RwRegister, cyclic, "read-uncommitted", &["wfr-keys"]);
+    assert_eq!(names(&report_of_cyclic), ["cyclic-versions"]);
     for level in Level::all() {
         let report =
             report(RwRegister, "x+1 | later x=", &level.to_string(), &["linearizable-keys"]);
@@ -127,6 +143,9 @@ fn near_misses_pass() {
         (ListAppend, "x+1 abort | later x+1 | later x=1 final"),
         (ListAppend, "x= y+1 unknown | y= x+1"),
         (RwRegister, "x+1 | x+2 | later x=1 final"),
+        (RwRegister, "x=7 | later x=7 x+1 | later x=1"),
+        (RwRegister, "x+1 y+1 | x+2 y+2 | x=1 y=1 | x=2 y=2"),
+        (RwRegister, "x+1 | later x+2 unknown | later x=1"),
         (RwRegister, "x+1 unknown | later x+2 | later x=1 final"),
     ] {
         assert_eq!(names(&report(model, text, "strict-serializable", &[])), [""; 0], "{text}");
@@ -152,6 +171,38 @@ fn a_cycle_has_a_sentence_for_each_edge() {
          T2 is before T3, because T3 saw T2's append of 1 to key y.\n  \
          T3 is before T2, because T3 read [1] and did not see T2's append of 2 to key x."
     );
+}
+
+#[test]
+fn an_edge_explains_the_order_of_versions_on_which_it_rests() {
+    let report = report(RwRegister, "x+1 | later x+2 | later x=1", "strict-serializable", &[]);
+    assert_eq!(
+        report.explanation().unwrap(),
+        "G-single-item-realtime (stale read): 2 transactions form a cycle, so no order explains them; this rules \
+         out strong-snapshot-isolation and all stronger levels\n  \
+         T2 is before T3, because T2 had committed when T3 began.\n  \
+         T3 is before T2, because T3 read 1 and did not see T2's write of 2 to key x. There 1 precedes 2, because T1 \
+         wrote 1 and had committed before T2 wrote 2."
+    );
+    assert_eq!(report.anomalies[0].transactions, [2, 3, 1]);
+}
+
+#[test]
+fn unread_appends_to_one_key_conflict() {
+    let found = |text| report(ListAppend, text, "snapshot-isolation", &[]);
+    assert_eq!(names(&found("y= x+1 z+1 | x= y+1 z+2")), ["G-single-item"]);
+    assert_eq!(names(&found("y= x+1 z+1 | x= y+1 z=")), [""; 0]);
+}
+
+#[test]
+fn distant_transactions_order_versions_too() {
+    let others = "z= | ".repeat(500);
+    for (text, level) in [
+        (format!("x+1 y+1 | later {others} x+2 y+2 | later {others} x=1 y=2"), "serializable"),
+        (format!("x+1 | later {others} x+2 | later {others} x=1"), "strict-serializable"),
+    ] {
+        assert!(names(&report(RwRegister, &text, level, &[]))[0].starts_with("G-single-item"));
+    }
 }
 
 #[test]

@@ -4,4 +4,6 @@
 
 mod anomalies;
 mod brute_force;
+mod database;
+mod definitions;
 mod notation;
