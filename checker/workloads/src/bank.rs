@@ -12,6 +12,8 @@ use crate::promises::Tolerance;
 use crate::verdict::UNREAD;
 use crate::{Level, Operation, Promises, Verdict, Violation};
 
+/// The work that each read may cost, on average.
+const STEPS_PER_READ: usize = 2_000;
 /// How many transfers a violation cites.
 const CITED_TRANSFERS: usize = 10;
 const UNDECIDED: &str =
@@ -179,7 +181,7 @@ impl Bank {
             self.transfers.iter().copied(),
             !expected.allows_negative,
         );
-        let audit = ledger::audit(&book);
+        let audit = ledger::audit(&book, STEPS_PER_READ);
         verdict.violation = audit.gap.map(|gap| self.unexplained_read(&book, &gap));
         verdict.skip(UNDECIDED, audit.undecided);
         if audit.may_have_gone_back {

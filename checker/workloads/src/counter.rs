@@ -10,6 +10,8 @@ use crate::promises::Tolerance;
 use crate::verdict::UNREAD;
 use crate::{Moment, Operation, Outcome, Promises, Tolerated, Verdict, Violation};
 
+/// The work that each read may cost, on average. It is less than for a bank, as the bounds catch nearly everything.
+const STEPS_PER_READ: usize = 400;
 /// The most reads that a [`Floor`] remembers. It needs only those that an add in progress overlaps.
 const BASES_MAX: usize = 64;
 
@@ -221,7 +223,7 @@ impl Counter {
             self.adds.iter().map(|&(span, amount)| Transfer { span, from: 1, to: 0, amount }),
             false,
         );
-        let audit = ledger::audit(&book);
+        let audit = ledger::audit(&book, STEPS_PER_READ);
         verdict.skip("reads that were compared only with their bounds", audit.undecided);
         verdict.violation = audit.gap.map(|gap| {
             let [first, second] = [gap.from, gap.to].map(|index| &book.reads[index]);

@@ -53,3 +53,52 @@ fn input_that_does_not_fit_the_model_is_rejected() {
         expect_of("misfit", text, flags, 4, words);
     }
 }
+
+#[test]
+fn a_bank_has_jepsens_options() {
+    let transfer = "transfer {:from 0, :to 1, :amount 7}";
+    let overdrawn =
+        sequential(&format!("read nil -> {{0 5}}; {transfer}; read nil -> {{0 -2, 1 7}}"));
+    let stale = sequential(&format!("read nil -> {{0 9}}; {transfer}; read nil -> {{0 9}}"));
+    let reset = edn(":nemesis info initial-state [9 0]")
+        + &sequential(&format!("{transfer}; read nil -> [9 0]"));
+    for (text, flags, code, words) in [
+        (&overdrawn, &[][..], 1, "a balance is negative"),
+        (&overdrawn, &["--negative-balances", "--total", "5"], 0, "legal"),
+        (&overdrawn, &["--negative-balances", "--total", "6"], 1, "5 instead of 6"),
+        (&stale, &[], 1, "a transfer is lost"),
+        (&stale, &["--isolation", "snapshot-isolation"], 0, "not checked: transfers"),
+        (&reset, &[], 1, "a transfer is lost"),
+    ] {
+        expect_of("bank", text, &[&["--model", "bank"], flags].concat(), code, words);
+    }
+    expect_of(
+        "bank",
+        &stale,
+        &["--model", "counter", "--total", "9"],
+        4,
+        "--total needs --model bank",
+    );
+}
+
+#[test]
+fn only_a_fault_of_its_time_excuses_a_second_holder_of_a_lock() {
+    let history = |fault: &str| {
+        let nemesis = fault.split(' ').map(|name| {
+            format!("{{:time 0, :process :nemesis, :type :info, :f :{name}, :value nil}}\n")
+        });
+        let acquire = |token: u64| {
+            let entry = format!("{{:time 900000000{token}, :process {token}, :f :acquire");
+            format!("{entry}, :type :invoke}}\n{entry}, :type :ok, :value {token}}}\n")
+        };
+        nemesis.chain([1, 2].map(acquire)).collect::<String>()
+    };
+    for (fault, code, words) in [
+        ("start-partition", 0, "not checked: grants of a held lock"),
+        ("start-partition stop-partition", 1, "a lock has two holders"),
+        ("isolate", 0, "not checked: grants of a held lock"),
+        ("isolate heal", 1, "a lock has two holders"),
+    ] {
+        expect_of("holders", &history(fault), &["--model", "fenced-lock"], code, words);
+    }
+}

@@ -18,8 +18,7 @@ use walk::Walk;
 /// How many of the latest transfers of unknown outcome a walk considers, and how many of them one step may apply. It
 /// moves down this list only if it must.
 const TIERS: [(usize, usize); 7] = [(0, 0), (4, 4), (500, 1), (12, 12), (64, 2), (20, 20), (40, 3)];
-/// The steps that each read grants to either kind of walk, and how many each may save up.
-const STEPS_PER_READ: usize = 2_000;
+/// How many steps either kind of walk may save up.
 const STEPS_MAX: usize = 2_000_000;
 /// How many reads a stuck walk goes back to try again.
 const RETRIED_READS: usize = 8;
@@ -65,7 +64,7 @@ struct Auditor<'a> {
     spent: Vec<(usize, usize)>,
 }
 
-pub(crate) fn audit(book: &Book) -> Audit {
+pub(crate) fn audit(book: &Book, steps_per_read: usize) -> Audit {
     let mut audit = Audit::default();
     if book.reads.is_empty() {
         return audit;
@@ -80,12 +79,18 @@ pub(crate) fn audit(book: &Book) -> Audit {
     let mut walk = Walk::new(book, 0, &mut auditor.effort);
     for read in 1..book.reads.len() {
         for steps in [&mut auditor.effort.steps, &mut auditor.proof_steps] {
-            *steps = STEPS_MAX.min(*steps + STEPS_PER_READ);
+            *steps = STEPS_MAX.min(*steps + steps_per_read);
         }
-        if auditor.follow(&mut walk, read, &TIERS) {
+        let (cheap, costly) = TIERS.split_at(2);
+        if auditor.follow(&mut walk, read, cheap) {
             continue;
         }
-        let has_gone_back = auditor.shows_earlier_state(&walk, read);
+        // A read that a walk had no steps left to explain is likely to be an earlier state with the latest transfers.
+        let is_surprising = auditor.effort.steps > 0;
+        if auditor.follow(&mut walk, read, costly) {
+            continue;
+        }
+        let has_gone_back = is_surprising && auditor.shows_earlier_state(&walk, read);
         let retried = auditor.retry(read);
         // A second try that succeeds makes a violation unlikely.
         let steps = auditor.proof_steps / if retried.is_some() { 50 } else { 1 };
@@ -110,7 +115,7 @@ impl<'a> Auditor<'a> {
     fn follow(&mut self, walk: &mut Walk<'_>, read: usize, tiers: &[(usize, usize)]) -> bool {
         let called = walk.approach(read);
         let is_explained = tiers.iter().any(|&(latest, most)| {
-            let latest = if self.effort.steps == 0 { 0 } else { latest };
+            let latest = latest.min(self.effort.steps);
             let pool: Vec<usize> =
                 self.unspent.range(..called).rev().take(latest).copied().collect();
             walk.pass(read, Unknowns { pool: &pool, most, is_exhaustive: false }, &mut self.effort)

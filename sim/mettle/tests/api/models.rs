@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Mutex;
+use std::thread::ThreadId;
+use std::time::Instant;
 
 use mettle::models::custom::{Operation, Violation};
 use mettle::models::transactions::{ListAppend, RwRegister, Step, Transaction};
@@ -106,16 +108,28 @@ impl Machine for Waiting {
     }
 }
 
-/// A lock whose lease has always expired.
+/// A lock with a lease of 1 s. Each client is a thread. The bug gives it to a second one.
 #[derive(Default)]
-struct Tokens(i64);
+struct Lease {
+    token: i64,
+    holder: Option<(ThreadId, Instant)>,
+}
 
-impl Machine for Tokens {
+impl Machine for Lease {
     type Model = lock::Lock;
 
     fn apply(&mut self, op: lock::Op, has_bug: bool) -> lock::Reply {
-        self.0 = if has_bug { 0 } else { self.0 + 1 };
-        if op == lock::Op::Acquire { lock::Reply::Token(Some(self.0)) } else { lock::Reply::Done }
+        let client = std::thread::current().id();
+        if op == lock::Op::Release {
+            self.holder.take_if(|(holder, _)| *holder == client);
+            return lock::Reply::Done;
+        }
+        if !has_bug && self.holder.is_some_and(|(_, since)| since.elapsed() < ms(1000)) {
+            return lock::Reply::Token(None);
+        }
+        self.token += 1;
+        self.holder = Some((client, Instant::now()));
+        lock::Reply::Token(Some(self.token))
     }
 }
 
@@ -192,13 +206,26 @@ fn a_bank_keeps_its_total() {
 }
 
 #[test]
+fn a_bank_must_not_reset_at_a_restart() {
+    let sim = short(
+        Sim::engine::<InMemory<Accounts, false>>(3),
+        1,
+        "{ kind = 'kill', at = '1s', for = '100ms' }",
+    );
+    let found = fails(sim.clone(), "consistency", &["a transfer is lost"]);
+    let history = std::fs::read_to_string(found.report.join("history.edn")).unwrap();
+    assert!(history.contains(":f :initial-state, :value [100 100 100 100 100]"));
+    sim.isolation("serializable").run();
+}
+
+#[test]
 fn a_queue_delivers_every_value() {
     only_the_bug_fails::<Waiting>(&["drained the queue without it"]);
 }
 
 #[test]
-fn fencing_tokens_rise() {
-    only_the_bug_fails::<Tokens>(&["the token"]);
+fn a_lock_has_one_holder() {
+    only_the_bug_fails::<Lease>(&["a lock has two holders"]);
 }
 
 #[test]
@@ -222,7 +249,7 @@ fn a_crash_may_lose_only_the_writes_that_the_test_allows() {
     fails(sim.clone().lost_writes(ms(500)), "consistency", &["a write is lost", "allowed  "]);
     rejects(
         sim.isolation("serializable"),
-        "`isolation` applies only to list-append and rw-register",
+        "`isolation` applies only to list-append, rw-register and a bank",
     );
 }
 
