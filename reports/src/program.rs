@@ -6,7 +6,8 @@
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
-use std::path::{Path, PathBuf};
+use std::os::unix::process::CommandExt as _;
+use std::path::{Component, Path, PathBuf};
 use std::process::Command;
 
 use serde::{Deserialize, Serialize};
@@ -31,9 +32,47 @@ pub struct Program {
     pub test: String,
     /// The test's working directory.
     pub directory: PathBuf,
+    /// The directory in which the file was written. Earlier releases do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub location: Option<PathBuf>,
+}
+
+/// Returns the path that is to the directory `to` what `path` is to `from`. All are absolute, and without `..`.
+pub fn moved(path: &Path, from: &Path, to: &Path) -> Option<PathBuf> {
+    let (levels, common) = from.ancestors().enumerate().find(|(_, it)| path.starts_with(it))?;
+    let rest = path.strip_prefix(common).ok()?;
+    Some(to.ancestors().nth(levels)?.components().chain(rest.components()).collect())
 }
 
 impl Program {
+    /// Reads the file of a report.
+    pub fn read(report: &Path) -> io::Result<Program> {
+        Ok(serde_json::from_str(&mettle_scenarios::file::read_text(&report.join(FILE))?)?)
+    }
+
+    /// Returns where a report was written. For one that does not say, assumes the default place within `target`.
+    pub fn first_location(&self, report: &Path, target: &Path) -> Option<PathBuf> {
+        self.location.clone().or_else(|| {
+            let names: Vec<Component<'_>> = report.components().collect();
+            let at = names.iter().rposition(|name| name.as_os_str() == "simulations")?;
+            Some(target.components().chain(names[at..].iter().copied()).collect())
+        })
+    }
+
+    /// Returns the test program of the project that now holds `report`, if the two were moved or copied together.
+    fn beside(&self, report: &Path) -> Option<Program> {
+        // The program is TARGET/PROFILE/deps/CRATE-HASH.
+        let first = self.first_location(report, self.path.ancestors().nth(3)?)?;
+        let path = moved(&self.path, &first, report).filter(|it| it.is_file())?;
+        // The target directory may have moved alone.
+        let directory = moved(&self.directory, &first, report).filter(|it| it.is_dir());
+        Some(Program {
+            path,
+            directory: directory.unwrap_or_else(|| self.directory.clone()),
+            ..self.clone()
+        })
+    }
+
     /// Returns the command that runs the test with these arguments for Mettle.
     pub fn command(&self, arguments: &[OsString]) -> Command {
         let mut command = Command::new(&self.path);
@@ -66,14 +105,15 @@ pub fn resolve(path: &Path) -> PathBuf {
     Path::new(&std::env::var_os(CALLER_DIRECTORY).unwrap_or_default()).join(path)
 }
 
-/// If an argument after the first is a directory with a `program.json`, lets that program carry out the command, and
-/// returns its exit code.
-pub fn delegate(arguments: &[OsString]) -> Option<Result<u8, String>> {
+/// If an argument after the first is a directory with a `program.json`, replaces this process with that program, which
+/// carries out the command. Returns the error if that fails.
+pub fn delegate(arguments: &[OsString]) -> Option<String> {
     let is_report = |argument: &OsString| Path::new(argument).join(FILE).is_file();
     let at = 1 + arguments.get(1..)?.iter().position(is_report)?;
-    let file = Path::new(&arguments[at]).join(FILE);
-    let run = || -> io::Result<u8> {
-        let program: Program = serde_json::from_str(&mettle_scenarios::file::read_text(&file)?)?;
+    let run = || -> io::Result<std::convert::Infallible> {
+        let report = std::fs::canonicalize(&arguments[at])?;
+        let recorded = Program::read(&report)?;
+        let program = recorded.beside(&report).unwrap_or(recorded);
         if !program.has_test().unwrap_or(false) {
             let (path, test) = (program.path.display(), &program.test);
             return Err(io::Error::other(format!(
@@ -82,13 +122,40 @@ pub fn delegate(arguments: &[OsString]) -> Option<Result<u8, String>> {
         }
         // The test has its own working directory.
         let mut arguments = arguments.to_vec();
-        arguments[at] = std::fs::canonicalize(&arguments[at])?.into();
-        let status =
-            program.command(&arguments).env(CALLER_DIRECTORY, std::env::current_dir()?).status()?;
-        status
-            .code()
-            .map(|code| code as u8)
-            .ok_or_else(|| io::Error::other(format!("the test ended with {status}")))
+        arguments[at] = report.into();
+        Err(program.command(&arguments).env(CALLER_DIRECTORY, std::env::current_dir()?).exec())
     };
-    Some(run().map_err(|error| format!("{}: {error}", file.display())))
+    let Err(error) = run();
+    Some(format!("{}: {error}", Path::new(&arguments[at]).join(FILE).display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_program_moves_with_its_reports() {
+        let copy = std::env::temp_dir().join(format!("mettle-program-{}", std::process::id()));
+        std::fs::create_dir_all(copy.join("target/debug/deps")).unwrap();
+        std::fs::write(copy.join("target/debug/deps/it-1"), "").unwrap();
+        // As the release 34267410 has written it.
+        let text = r#"{"path": "/old/target/debug/deps/it-1", "test": "t", "directory": "/old"}"#;
+        let old: Program = serde_json::from_str(text).unwrap();
+        let new = Program { location: Some("/old/kept/seed-0".into()), ..old.clone() };
+
+        let found = [
+            old.beside(&copy.join("target/simulations/it-t/seed-0")),
+            new.beside(&copy.join("kept/seed-0")),
+        ];
+        let alone = new.beside(&copy.join("a/b/c"));
+
+        std::fs::remove_dir_all(&copy).unwrap();
+        for program in found.map(Option::unwrap) {
+            assert_eq!(
+                (program.path, &program.directory),
+                (copy.join("target/debug/deps/it-1"), &copy)
+            );
+        }
+        assert_eq!(alone, None);
+    }
 }

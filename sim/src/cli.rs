@@ -142,8 +142,9 @@ fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, (u8, clap::Er
 
 fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
     let words: Vec<OsString> = words.into_iter().collect();
-    if let Some(ended) = program::delegate(words.get(1..).unwrap_or_default()) {
-        return ended.inspect_err(|error| warn(&format!("error: {error}"))).unwrap_or(EXIT_HARNESS);
+    if let Some(error) = program::delegate(words.get(1..).unwrap_or_default()) {
+        warn(&format!("error: {error}"));
+        return EXIT_HARNESS;
     }
     let cli = match parse(words) {
         Ok(cli) => cli,

@@ -50,6 +50,11 @@ impl Layers {
         Ok(Layers { files: layers, names: Names::default() })
     }
 
+    /// Returns the text of each file.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &str> {
+        self.files.iter().map(|layer| &layer.padded[layer.offset..])
+    }
+
     /// Adds keys that replace those of all files.
     pub(crate) fn add_overrides(&mut self, file: &str, text: &str) {
         self.add(file, text, true);

@@ -2,7 +2,9 @@
 
 mod action;
 mod clients;
+mod file_words;
 mod program;
+mod text;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,10 +16,14 @@ use crate::scenario::check_top_level;
 use crate::time::SECOND;
 pub use action::{Action, Place};
 pub use clients::{Clients, Generator};
+#[doc(hidden)]
+pub use file_words::{FileWord, Meanings};
 use program::MACHINE_KEYS;
 pub use program::Program;
 #[doc(hidden)]
 pub use program::{Image, overlap_with_memory};
+use text::days_since_1970;
+pub use text::fill;
 
 /// Some of the keys that a system file has besides those of a scenario. [`keys`] has all.
 pub const KEYS: [&str; 12] = [
@@ -74,6 +80,12 @@ pub struct SystemFile {
     pub holds_threads: bool,
     /// The variables that no text uses.
     pub unused_variables: Vec<String>,
+    /// The arguments that name a file beside it, and that a run may show to mean something else.
+    #[doc(hidden)]
+    pub file_words: Vec<FileWord>,
+    /// Its text, those of the files that it extends, and the ids of its images.
+    #[doc(hidden)]
+    pub sources: Vec<String>,
 }
 
 /// A group of nodes that run the same program.
@@ -149,27 +161,36 @@ struct Context {
     directory: PathBuf,
     variables: BTreeMap<String, String>,
     unused: RefCell<BTreeSet<String>>,
+    meanings: Meanings,
+    file_words: RefCell<Vec<FileWord>>,
+    sources: RefCell<Vec<String>>,
 }
 
 impl Context {
+    fn new(
+        path: &Path,
+        layers: &Layers,
+        variables: BTreeMap<String, String>,
+        open_image: OpenImage,
+        meanings: &Meanings,
+    ) -> Context {
+        Context {
+            open_image,
+            directory: std::path::absolute(path).unwrap_or_default().with_file_name(""),
+            unused: RefCell::new(variables.keys().cloned().collect()),
+            variables,
+            meanings: meanings.clone(),
+            file_words: RefCell::default(),
+            sources: RefCell::new(layers.texts().map(str::to_owned).collect()),
+        }
+    }
+
     fn fill(&self, text: &str) -> String {
         fill(text, |name| {
             self.unused.borrow_mut().remove(name);
             self.variables.get(name).cloned()
         })
     }
-}
-
-/// Replaces each `{name}` that has a value. Other braces stay, because configuration files have their own.
-pub fn fill(text: &str, value: impl Fn(&str) -> Option<String>) -> String {
-    let mut parts = text.split('{');
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |text, part| {
-        match part.split_once('}').and_then(|(name, rest)| Some((value(name)?, rest))) {
-            Some((value, rest)) => text + &value + rest,
-            None => text + "{" + part,
-        }
-    })
 }
 
 impl SystemFile {
@@ -185,7 +206,7 @@ impl SystemFile {
                 "run the file with that".to_owned(),
             ))
         };
-        SystemFile::parse_with_images(path, text, settings, refuse)
+        SystemFile::parse_with_images(path, text, settings, refuse, &Meanings::new())
     }
 
     /// Like [`SystemFile::parse`], for a file that may name images.
@@ -195,6 +216,7 @@ impl SystemFile {
         text: &str,
         settings: &BTreeMap<String, String>,
         open_image: OpenImage,
+        meanings: &Meanings,
     ) -> Result<SystemFile, LoadError> {
         let layers = &Layers::load(
             &path.display().to_string(),
@@ -209,10 +231,7 @@ impl SystemFile {
             &table,
         );
         check_top_level(root, &keys())?;
-        let directory = std::path::absolute(path).unwrap_or_default().with_file_name("");
-        let variables = variables(root, settings)?;
-        let unused = RefCell::new(variables.keys().cloned().collect());
-        let context = &Context { open_image, directory, variables, unused };
+        let context = &Context::new(path, layers, variables(root, settings)?, open_image, meanings);
         let mut machine = Program::usual();
         if let Some(table) = root.section("machine", "[machine]")? {
             table.only(&MACHINE_KEYS)?;
@@ -257,6 +276,8 @@ impl SystemFile {
             stop_ns: limit(root, "stop_within")?,
             holds_threads: root.flag("holds")?.unwrap_or(true),
             unused_variables: context.unused.take().into_iter().collect(),
+            file_words: context.file_words.take(),
+            sources: context.sources.take(),
         })
     }
 }
@@ -473,17 +494,6 @@ fn date(root: &Section<'_>, context: &Context) -> Result<Option<u64>, LoadError>
         )
     };
     days_since_1970(&context.fill(text.value)).map(|days| Some(days * 86_400)).ok_or_else(wrong)
-}
-
-fn days_since_1970(date: &str) -> Option<u64> {
-    let numbers: Vec<u64> = date.split('-').map(|it| it.parse().ok()).collect::<Option<_>>()?;
-    let [year @ 1971..2200, month @ 1..=12, day @ 1..=31] = numbers[..] else { return None };
-    let leap_day = |year: u64| u64::from(year.is_multiple_of(4) && year != 2100);
-    let lengths = [31, 28 + leap_day(year), 31, 30, 31, 30, 31, 31, 30, 31, 30, 31];
-    let before = (1970..year)
-        .map(|it| 365 + leap_day(it))
-        .chain(lengths.into_iter().take(month as usize - 1));
-    (day <= lengths[month as usize - 1]).then(|| before.sum::<u64>() + day - 1)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! A program of a system file, with all that it finds on its machine.
 
 use std::collections::BTreeMap;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 
 use super::Context;
 use crate::error::LoadError;
@@ -15,8 +15,6 @@ const INSTALLED: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// The directories that the kernel serves from memory.
 const IN_MEMORY: [&str; 6] = ["/dev", "/proc", "/run", "/sys", "/tmp", "/var/tmp"];
-/// Where a machine has the files beside the system file that a command names.
-const APP: &str = "/app";
 
 /// Returns a directory in memory that lies in `path`, or holds it. Such a path cannot be on the disk.
 pub fn overlap_with_memory(path: &str) -> Option<&'static str> {
@@ -108,7 +106,7 @@ impl Program {
         let Image { entry_point, arguments, .. } = self.image.clone().unwrap_or_default();
         let given = table.strings("arguments")?;
         let given = given.map(|words| {
-            words.iter().map(|word| self.place(context.fill(word.value), context)).collect()
+            words.iter().map(|word| self.place(context.fill(word.value), false, context)).collect()
         });
         self.command = [entry_point, given.unwrap_or(arguments)].concat();
         if self.command.is_empty() || self.command.iter().any(|word| word.contains('\0')) {
@@ -139,9 +137,11 @@ impl Program {
         if let Some(given) = table.string("image")? {
             let name = context.fill(given.value);
             let image = (context.open_image)(&context.directory, &name);
-            self = self.with_image(
-                image.map_err(|(problem, remedy)| table.reject(&given, problem, &remedy))?,
-            );
+            let image =
+                image.map_err(|(problem, remedy)| table.reject(&given, problem, &remedy))?;
+            let id = image.root.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            context.sources.borrow_mut().push(id);
+            self = self.with_image(image);
         }
         for given in table.strings("disk")?.unwrap_or_default() {
             let path = simulated(table, &context.fill(given.value), &given)?;
@@ -235,8 +235,11 @@ impl Program {
                 "remove it",
             ));
         }
-        self.command =
-            words.iter().map(|word| self.place(context.fill(word.value), context)).collect();
+        self.command = words
+            .iter()
+            .enumerate()
+            .map(|(at, word)| self.place(context.fill(word.value), at == 0, context))
+            .collect();
         let path = Path::new(&self.command[0]);
         if self.image.is_some() {
             return Ok(self);
@@ -256,17 +259,6 @@ impl Program {
             self.mounts.insert(self.command[0].clone(), path.to_owned());
         }
         Ok(self)
-    }
-
-    fn place(&mut self, word: String, context: &Context) -> String {
-        let real = context.directory.join(&word);
-        if Path::new(&word).is_absolute() || !real.is_file() {
-            return word;
-        }
-        let names = Path::new(&word).components().filter(|it| matches!(it, Component::Normal(_)));
-        let path = Path::new(APP).join(names.collect::<PathBuf>()).to_string_lossy().into_owned();
-        self.mounts.insert(path.clone(), real);
-        path
     }
 }
 

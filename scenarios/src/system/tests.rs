@@ -59,3 +59,17 @@ fn a_mistake_is_named_with_its_line() {
     assert!(parse("", &[]).unwrap_err().to_string().contains("no `[[role]]`"));
     assert!(parse(ROLE, &[("a", "")]).unwrap_err().to_string().contains("no variable"));
 }
+
+#[test]
+fn a_shell_variable_is_no_placeholder() {
+    let value = |name: &str| (name == "id").then(|| "$".to_owned());
+    assert_eq!(fill("${id} $${id} {id}{id} $ {id}", value), "${id} $${id} $$ $ $");
+}
+
+#[test]
+fn a_word_without_a_dot_or_a_slash_is_at_first_no_file() {
+    let file = parse("[[role]]\ncommand = ['LICENSE', 'LICENSE', './LICENSE']", &[]).unwrap();
+    assert_eq!(file.roles[0].program.command, ["LICENSE", "LICENSE", "/app/LICENSE"]);
+    let guesses: Vec<_> = file.file_words.iter().map(|it| (&*it.word, it.is_input)).collect();
+    assert_eq!(guesses, [("LICENSE", false), ("./LICENSE", true)]);
+}

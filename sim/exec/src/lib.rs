@@ -10,6 +10,7 @@
 #![cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 
 mod breakpoints;
+mod bytecode;
 mod channel;
 mod command;
 mod failure;

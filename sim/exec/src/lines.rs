@@ -6,16 +6,11 @@ use mettle_kernel::Sink;
 #[derive(Default)]
 pub(crate) struct Lines([Vec<u8>; 3]);
 
-/// Returns the maximum length of a line, in bytes. The rest becomes further lines.
-pub(crate) fn limit(sink: Sink) -> usize {
-    if sink == Sink::Log { 16 << 10 } else { 1 << 20 }
-}
-
 impl Lines {
     pub(crate) fn push(&mut self, sink: Sink, bytes: &[u8], mut receive: impl FnMut(&str)) {
         let partial = &mut self.0[sink as usize];
         for &byte in bytes {
-            if byte == b'\n' || partial.len() == limit(sink) {
+            if byte == b'\n' || partial.len() == sink.line_limit() {
                 receive(&String::from_utf8_lossy(partial));
                 partial.clear();
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use mettle_kernel::holds::Holds;
-use mettle_kernel::{KernelLock, Sys, Totals};
+use mettle_kernel::{FilePolicy, KernelLock, Sys, Totals};
 use mettle_ptrace::{Support, Tuning};
 use mettle_world::clock::Clocks;
 use mettle_world::disk::DiskHandle;
@@ -43,12 +43,12 @@ impl Machines {
         clocks: Clocks,
         trace: Trace,
     ) -> Machines {
-        Machines::on(Arc::new(KernelLock::new(streams, net, disk, clocks, trace)))
+        Machines::on(Arc::new(KernelLock::new(streams, net, disk, clocks, trace)), None)
     }
 
     /// Shares the kernel of another backend.
-    pub fn on(kernel: Arc<KernelLock>) -> Machines {
-        Machines { kernel, used: UsedFiles::default() }
+    pub fn on(kernel: Arc<KernelLock>, policy: Option<&'static dyn FilePolicy>) -> Machines {
+        Machines { kernel, used: UsedFiles::new(policy) }
     }
 
     /// Gives access to the holds of threads.

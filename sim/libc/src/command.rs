@@ -111,11 +111,15 @@ impl Command {
 pub(crate) type Server = Box<dyn FnMut(&[u8]) -> Vec<u8> + Send>;
 
 /// What the traced processes of a run depend on.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Executables {
     /// The XXH3-128 hash of each real file that they have read, in hex.
     pub hashes: BTreeMap<PathBuf, String>,
-    /// False if this machine cannot hide its CPU's model from them.
+    /// The names in each real directory that they have listed.
+    pub listings: BTreeMap<PathBuf, Vec<String>>,
+    /// The files of Python's bytecode that were valid for their sources.
+    pub valid_bytecode: Vec<PathBuf>,
+    /// False if this machine cannot hide its CPU from the code that they generate.
     pub fixes_cpu: bool,
 }

@@ -41,4 +41,4 @@ pub use raw::{exit_now, fix_addresses};
 pub use stack::{ThreadStack, frames};
 #[doc(hidden)]
 pub use supervisor::RealTimeLimit;
-pub use world::{World, current_host, executables, scheduling_point, take_log};
+pub use world::{World, current_host, executables, scheduling_point, set_file_policy, take_log};

@@ -371,6 +371,11 @@ fn in_kernel<T>(work: impl FnOnce(&mut Sys) -> T) -> T {
     raw::forwarding(|| work(&mut backend::enter(me)))
 }
 
+/// Decides which real files the traced processes see. Only the first call counts, and it must precede the run.
+pub fn set_file_policy(policy: &'static dyn mettle_kernel::FilePolicy) {
+    backend::FILE_POLICY.get_or_init(|| policy);
+}
+
 /// Describes what the traced processes have used, if there were any. Call it only after the run.
 pub fn executables() -> std::io::Result<Option<Executables>> {
     traced::executables()

@@ -12,12 +12,14 @@ use mettle_reports::program::Program;
 use mettle_reports::verdict::{Finding, TimelineEvent, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::system::Meanings;
 use mettle_world::stream::Fork;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::crash::Crash;
 use crate::executables::Executables;
+use crate::executables::file_policy::Pinned;
 use crate::rules::Rules;
 
 /// The argument that makes a test a child.
@@ -45,6 +47,9 @@ pub(crate) struct Job {
     pub(crate) delays: Vec<[u64; 2]>,
     /// The counting loops that they have met.
     pub(crate) loops: Vec<[u64; 2]>,
+    /// What they have shown about the words of the commands.
+    pub(crate) meanings: Meanings,
+    pub(crate) pinned: Pinned,
     #[serde(skip)]
     pub(crate) observation: Observation,
     #[serde(skip)]
@@ -90,6 +95,8 @@ pub(crate) struct Output {
     pub(crate) usual_lines: Shapes,
     /// Whether [`Judged::shapes`] is wanted.
     pub(crate) has_shapes: bool,
+    /// Whether [`Judged::executables`] is wanted even without the stacks.
+    pub(crate) has_executables: bool,
     /// A note for the verdict, from other runs.
     pub(crate) note: Option<Finding>,
 }
@@ -138,6 +145,8 @@ pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> Result<T,
 pub(crate) struct Aborted {
     pub(crate) reason: String,
     pub(crate) stuck: Option<Stuck>,
+    /// A word of a command that was guessed wrongly, and whether it is an input.
+    pub(crate) correction: Option<(String, bool)>,
 }
 
 /// A computation that would not end. Another attempt at the run can avoid it.
@@ -173,7 +182,7 @@ pub(crate) struct Judged {
     pub(crate) events: [Vec<String>; 2],
     /// The abridged stacks of a hang or a panic, if they were wanted, and the output of a program that has failed.
     pub(crate) stacks: Vec<String>,
-    /// Is present only if the stacks were wanted, because hashing takes time.
+    /// Is present only if it or the stacks were wanted, because hashing takes time.
     pub(crate) executables: Option<Executables>,
     /// The lines of the nodes' output that may explain the first finding.
     pub(crate) excerpt: Vec<TimelineEvent>,

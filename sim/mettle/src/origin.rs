@@ -28,22 +28,35 @@ pub(crate) fn hash(bytes: &[u8]) -> String {
     format!("{:032x}", XxHash3_128::oneshot(bytes))
 }
 
+fn hashes_of_keys(system_file: &Path) -> io::Result<BTreeMap<String, String>> {
+    let table: toml::Table =
+        read_text(system_file)?.replace("\r\n", "\n").parse().unwrap_or_default();
+    let parts = table.into_iter().filter(|(key, _)| keys().contains(&&**key));
+    Ok(parts.map(|(key, value)| (key, hash(value.to_string().as_bytes()))).collect())
+}
+
+/// Returns whether a system file describes the system that a report has recorded.
+pub(crate) fn is_recorded(system_file: &Path, report: &Path) -> bool {
+    let hashes = Origin::read(report).zip(hashes_of_keys(system_file).ok());
+    hashes.is_some_and(|(recorded, now)| recorded.system_file == now)
+}
+
 impl Origin {
+    fn read(report: &Path) -> Option<Origin> {
+        serde_json::from_str(&read_text(&report.join(FILE)).ok()?).ok()
+    }
+
     pub(crate) fn of(program: &Program, is_system_file: bool) -> io::Result<Origin> {
         let mut head = Vec::new();
         File::open(&program.path)?.take(HEAD_BYTES).read_to_end(&mut head)?;
-        let text =
-            if is_system_file { read_text(Path::new(&program.test))? } else { String::new() };
-        let table: toml::Table = text.replace("\r\n", "\n").parse().unwrap_or_default();
-        let parts = table.into_iter().filter(|(key, _)| keys().contains(&&**key));
         let system_file =
-            parts.map(|(key, value)| (key, hash(value.to_string().as_bytes()))).collect();
-        Ok(Origin { program: hash(&head), system_file })
+            is_system_file.then(|| hashes_of_keys(program.test.as_ref())).transpose()?;
+        Ok(Origin { program: hash(&head), system_file: system_file.unwrap_or_default() })
     }
 
     /// Lists what has changed since a report was written. Returns `None` if the report does not say.
     pub(crate) fn changes_since(&self, report: &Path, tool: &str) -> Option<Vec<String>> {
-        let old: Origin = serde_json::from_str(&read_text(&report.join(FILE)).ok()?).ok()?;
+        let old = Origin::read(report)?;
         let is_changed = |key: &&&str| old.system_file.get(**key) != self.system_file.get(**key);
         let mut changes: Vec<String> = keys()
             .iter()

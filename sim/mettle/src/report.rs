@@ -10,6 +10,7 @@ use mettle_checker::display::row::Row;
 use mettle_checker::display::{cut, printable};
 use mettle_debugger::Target;
 use mettle_libc::{Escape, LogLine};
+use mettle_output::Kind as FileKind;
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::commands::Commands;
 use mettle_reports::excerpt::{self, Shapes};
@@ -17,10 +18,11 @@ use mettle_reports::html::{Details, detailed_page_of_rows};
 use mettle_reports::program::{self, Program};
 use mettle_reports::timeline::{self, Annotation};
 use mettle_reports::verdict::Verdict;
+use mettle_scenarios::Plan;
 use mettle_world::host::Host;
 use mettle_world::trace::{Columns, Keep, Kind, Line, Topic, Trace};
 
-use crate::executables::{self, Executables};
+use crate::executables::{self, Executables, file_policy};
 use crate::history::line;
 use crate::jepsen::Entries;
 use crate::job::{Job, Judged, Output, read_part};
@@ -62,16 +64,13 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     let lines = trace.take_lines();
     let events = output.around_ns.map(|at_ns| around(&lines, at_ns)).unwrap_or_default();
     let spans = ended.state.timeline.faults.iter();
-    let strikes = spans.map(|span| FaultActivation {
-        id: span.id,
-        target: span.target.clone(),
-        start_ns: span.start_ns,
-    });
+    let strikes = spans.map(FaultActivation::from);
     let wants_stacks = output.has_stacks || output.report.is_some();
     let groups = if wants_stacks { ended.state.stacks.groups() } else { Vec::new() };
     let (mut stacks, origin_ns) = (stacks::abridged(&groups), ended.state.origin_ns.unwrap_or(0));
     stacks.extend(ended.state.quoted.map(|host| last_output(&ended.log, host)).unwrap_or_default());
     if let Some((directory, _)) = &output.report {
+        begin(directory, &job.plan).map_err(|error| error.to_string())?;
         stacks.extend(report_crash(&verdict, &ended.state, directory));
     }
     if wants_stacks || output.has_shapes {
@@ -81,8 +80,9 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     let excerpt =
         excerpt::select(log, &verdict, ended.state.timeline.first_fault_ns(), &output.usual_lines);
     let shapes = if output.has_shapes { Shapes::of(log) } else { Shapes::default() };
-    let executables = if wants_stacks { Executables::of_run()? } else { None };
-    verdict.notes.extend(executables.as_ref().and_then(Executables::note));
+    let executables =
+        if wants_stacks || output.has_executables { Executables::of_run()? } else { None };
+    verdict.notes.extend(executables.as_ref().filter(|_| wants_stacks).and_then(Executables::note));
     let mut holds = Vec::new();
     if holds::are_drawn(&job.plan) && !verdict.findings.is_empty() {
         holds = holds::as_entries(&ended.state.holds, ended.state.origin_ns);
@@ -183,23 +183,27 @@ fn require_verdict(
     else {
         return Err(problem);
     };
-    // An earlier report would pass for that of this run.
-    for stale in ["verdict.json", "index.html"] {
-        let _ = std::fs::remove_file(directory.join(stale));
+    if file_policy::correction().is_some() {
+        return Err(problem);
     }
+    // An earlier report would pass for that of this run.
+    mettle_output::remove(&directory.join("verdict.json"), FileKind::Verdict);
+    mettle_output::remove(&directory.join("index.html"), FileKind::Page);
     let problem = if job.rules.settings.is_some() { with_keys(&problem) } else { problem };
-    let files = [
-        ("error.txt", format!("{problem}\n")),
-        ("plan.json", job.plan.print()),
-        ("log.txt", log_text(&log)),
-    ];
-    let written = std::fs::create_dir_all(directory).and_then(|()| {
+    let files = [("error.txt", format!("{problem}\n")), ("log.txt", log_text(&log))];
+    let written = begin(directory, &job.plan).and_then(|()| {
         files.iter().try_for_each(|(name, text)| std::fs::write(directory.join(name), text))
     });
     Err(match written {
         Ok(()) => format!("{problem}\n  log      {}", directory.join("log.txt").display()),
         Err(error) => format!("{problem}\n  cannot write {}: {error}", directory.display()),
     })
+}
+
+/// Writes the first file of a report, by which the others are known to be Mettle's.
+fn begin(directory: &Path, plan: &Plan) -> std::io::Result<()> {
+    mettle_output::report::check(directory)?;
+    mettle_output::write_with_parents(&directory.join("plan.json"), FileKind::Plan, plan.print())
 }
 
 /// Lists the escapes of a run's programs, unless the test allows them.
@@ -271,7 +275,9 @@ pub(crate) fn commands(directory: &Path) -> Commands {
 
 pub(crate) fn write_program(directory: &Path, program: &Program) -> std::io::Result<()> {
     std::fs::create_dir_all(directory)?;
-    std::fs::write(directory.join(program::FILE), serde_json::to_string_pretty(program)? + "\n")
+    let program = Program { location: Some(directory.canonicalize()?), ..program.clone() };
+    let text = serde_json::to_string_pretty(&program)? + "\n";
+    mettle_output::write(&directory.join(program::FILE), FileKind::Program, text)
 }
 
 struct Report<'a> {
@@ -332,7 +338,6 @@ impl Report<'_> {
         let mut shown = holds::without(plan);
         schedule::delay(&mut shown, state.origin_ns.unwrap_or(0));
         write(stacks::FILE, &listing(&mut stacks.into_iter()))?;
-        write("plan.json", &plan.print())?;
         write(rules::FILE, &(serde_json::to_string_pretty(rules)? + "\n"))?;
         match &judged.executables {
             Some(used) => write(executables::FILE, &(serde_json::to_string_pretty(used)? + "\n"))?,
@@ -341,7 +346,7 @@ impl Report<'_> {
         }
         let origin = Origin::of(program, rules.settings.is_some())?;
         write(origin::FILE, &(serde_json::to_string_pretty(&origin)? + "\n"))?;
-        write("verdict.json", &verdict.print())?;
+        mettle_output::write(&directory.join("verdict.json"), FileKind::Verdict, verdict.print())?;
         write("log.txt", &state.timeline.log)?;
         write("trace.txt", &listing(&mut lines.iter().map(Line::to_string)))?;
         write("history.txt", &listing(&mut rows.iter().map(line)))?;
@@ -353,9 +358,10 @@ impl Report<'_> {
         );
         write("history.json", &entries.json())?;
         write("history.edn", &entries.edn())?;
-        write(
-            "index.html",
-            &detailed_page_of_rows(
+        mettle_output::write(
+            &directory.join("index.html"),
+            FileKind::Page,
+            detailed_page_of_rows(
                 &shown,
                 rows,
                 verdict,

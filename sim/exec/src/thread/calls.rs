@@ -1,12 +1,11 @@
 //! The calls that the kernel leaves to its backend: memory, and the probes of a starting runtime.
 
 use mettle_kernel::{
-    Arg, Call, Failure, Guest as _, Notice, Outcome, Sink, errno, escape, unsupported,
+    Arg, Call, Failure, Guest as _, Notice, Outcome, PathUse, Sink, errno, escape, unsupported,
 };
 use mettle_ptrace::voidstar;
 
 use super::{End, Thread, YIELDING_NS_MAX};
-use crate::lines;
 
 /// The calls that an older kernel, or one that is built without some part, lacks. Runtimes probe for them, and do without.
 const ABSENT: [i64; 20] = [
@@ -34,7 +33,48 @@ const ABSENT: [i64; 20] = [
 
 const ROBUST_HEAD_BYTES: usize = 24;
 
+/// Returns the path that a call uses, if it is one of the usual calls.
+fn path_use(call: Call) -> Option<(Arg, PathUse)> {
+    let [a, b, c, d, ..] = call.args;
+    let open = |flags: Arg| match (flags.int() & libc::O_CREAT, flags.int() & libc::O_APPEND) {
+        (0, _) => PathUse::Open,
+        (_, 0) => PathUse::Create,
+        _ => PathUse::Append,
+    };
+    Some(match call.number {
+        libc::SYS_stat | libc::SYS_lstat | libc::SYS_access | libc::SYS_readlink => {
+            (a, PathUse::Stat)
+        }
+        libc::SYS_newfstatat
+        | libc::SYS_statx
+        | libc::SYS_faccessat
+        | libc::SYS_faccessat2
+        | libc::SYS_readlinkat => (b, PathUse::Stat),
+        libc::SYS_execve => (a, PathUse::Open),
+        libc::SYS_open => (a, open(b)),
+        libc::SYS_openat => (b, open(c)),
+        libc::SYS_creat => (a, PathUse::Create),
+        libc::SYS_rename => (b, PathUse::Create),
+        libc::SYS_renameat | libc::SYS_renameat2 => (d, PathUse::Create),
+        _ => return None,
+    })
+}
+
 impl Thread<'_> {
+    /// Ends the run if the harness's policy rejects the path of a call.
+    pub(super) fn check_path(&self, call: Call) -> Result<(), End> {
+        if let Some((path, usage)) = path_use(call)
+            && let Some(policy) =
+                self.caller.traced.view.used.policy.filter(|it| it.watches_paths())
+            && let Ok(path) = path.string()
+            && !policy.allows(&path, usage)
+        {
+            let path = String::from_utf8_lossy(&path);
+            return Err(End::Escape(format!("the harness has rejected the use of {path:?}")));
+        }
+        Ok(())
+    }
+
     pub(super) fn serve(&mut self, call: Call) -> Outcome {
         let [a, b, c, ..] = call.args;
         match call.number {
@@ -95,7 +135,7 @@ impl Thread<'_> {
 
     /// Receives one JSON text from an SDK.
     fn report_assertion(&mut self, text: Arg, len: usize) -> Outcome {
-        if len > lines::limit(Sink::Assertions) {
+        if len > Sink::Assertions.line_limit() {
             return escape("an assertion has more than 1 MiB, which is the limit");
         }
         let mut bytes = Vec::new();

@@ -218,6 +218,7 @@ impl<'a> Thread<'a> {
         if !IDLE_CALLS.contains(&call.number) {
             self.sys.thread().short_sleeps = 0;
         }
+        self.check_path(call)?;
         let outcome = match call.number {
             libc::SYS_execve | libc::SYS_execveat => match self.execute(call) {
                 Ok(main) => return Err(End::Replaced(main)),

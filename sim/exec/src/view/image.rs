@@ -1,6 +1,7 @@
 //! Finds the files of an unpacked image. Its links name simulated paths, so the real kernel must never follow one.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use mettle_kernel::Provided;
@@ -24,7 +25,7 @@ pub(super) fn find(image: &Path, path: &str) -> Option<Found> {
     if is_link {
         Some((Provided::Link(fs::read_link(real).ok()?.to_string_lossy().into_owned()), None))
     } else {
-        describe(real)
+        describe(real, MetadataExt::mtime)
     }
 }
 

@@ -63,7 +63,7 @@ impl View {
         if let Some(image) = self.image()
             && let Some((Provided::Directory, Some(real))) = image::find(image, DATA_DIR)
         {
-            for name in self.used.list(&real)? {
+            for name in self.list_real(&real)? {
                 self.copy_provided(&format!("{DATA_DIR}/{name}"), name, &mut disk)?;
             }
         }
@@ -92,8 +92,7 @@ impl View {
         let failed =
             |failure| io::Error::other(format!("cannot read {from}: {}", describe(failure)));
         let Some((provided, real)) = self.find(from) else { return Ok(()) };
-        let real_mode =
-            real.and_then(|real| real.metadata().ok()).map(|metadata| metadata.mode() & 0o777);
+        let real_mode = real.and_then(|real| Some(self.mode(&real, &real.metadata().ok()?)));
         let (mode, contents) = match provided {
             Provided::Link(target) => (libc::S_IFLNK, Some(Bytes::from(target))),
             Provided::File { len, is_executable, .. } => {
@@ -117,13 +116,19 @@ impl View {
         })
     }
 
+    /// The bits of the group and of others depend on the umask of a checkout. They are cleared, because modes restrict
+    /// no access here, and some servers reject data or keys that others can read.
+    fn mode(&self, real: &Path, metadata: &fs::Metadata) -> u32 {
+        metadata.mode() & if self.is_in_image(real) { 0o777 } else { 0o700 }
+    }
+
     /// Follows links.
     fn copy(&self, real: &Path, path: String, disk: &mut Disk) -> io::Result<()> {
         let metadata = fs::metadata(real).map_err(|error| unreadable(real, &error))?;
-        let mode = metadata.mode() & 0o777;
+        let mode = self.mode(real, &metadata);
         disk.count(metadata.len())?;
         if metadata.is_file() {
-            let contents = Some(self.used.read(real)?.read(0, u64::MAX)?);
+            let contents = Some(self.read_real(real)?.read(0, u64::MAX)?);
             disk.files.push(InitialFile { path, mode, contents });
         } else if metadata.is_dir() {
             let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
@@ -132,7 +137,7 @@ impl View {
                 mode,
                 contents: None,
             }));
-            for name in self.used.list(real)? {
+            for name in self.list_real(real)? {
                 self.copy(&real.join(&name), format!("{prefix}{name}"), disk)?;
             }
         }

@@ -16,6 +16,7 @@ use mettle_kernel::{Contents, DATA_DIR, ETC_DIR, Outcome, Provided, Sink, errno,
 use mettle_ptrace::voidstar;
 use mettle_world::host::Host;
 
+use crate::bytecode::FILE_TIME_S;
 use crate::files::{UsedFiles, unreadable};
 
 /// Where loaders search. In the simulation they all exist, and each has the libraries of all.
@@ -196,7 +197,7 @@ impl View {
         match (self.files.get(path), self.find(path)) {
             (Some(bytes), _) => Ok(Contents::Bytes(bytes.clone())),
             (None, Some((_, Some(real)))) => {
-                self.used.read(&real).or_else(|error| escape(error.to_string()))
+                self.read_real(&real).or_else(|error| escape(error.to_string()))
             }
             _ => errno(libc::ENOENT),
         }
@@ -206,9 +207,22 @@ impl View {
         let own = self.paths().filter_map(|it| within(it, path)?.split_terminator('/').next());
         let mut names: Vec<String> = own.map(str::to_owned).collect();
         if let Some((Provided::Directory, Some(real))) = self.find(path) {
-            names.extend(self.used.list(&real).or_else(|error| escape(error.to_string()))?);
+            names.extend(self.list_real(&real).or_else(|error| escape(error.to_string()))?);
         }
         Ok(names)
+    }
+
+    /// An image's times and modes are part of its contents.
+    fn is_in_image(&self, real: &Path) -> bool {
+        self.image().is_some_and(|image| real.starts_with(image))
+    }
+
+    fn read_real(&self, real: &Path) -> io::Result<Contents> {
+        if self.is_in_image(real) { self.used.read(real) } else { self.used.read_timeless(real) }
+    }
+
+    fn list_real(&self, real: &Path) -> io::Result<Vec<String>> {
+        self.used.list(real, !self.is_in_image(real))
     }
 
     /// Returns the paths whose parents exist for their sake.
@@ -266,8 +280,12 @@ impl View {
             .rev()
             .find_map(|(point, real)| Some((real, within(path, point)?)))?;
         let real = if rest.is_empty() { root.clone() } else { root.join(rest) };
-        if !fs::symlink_metadata(&real).ok()?.is_symlink() {
-            return describe(real);
+        let is_link = fs::symlink_metadata(&real).ok()?.is_symlink();
+        if !rest.is_empty() && self.used.hides(&real) {
+            return None;
+        }
+        if !is_link {
+            return describe(real, fixed_time);
         }
         let target = fs::canonicalize(real).ok()?;
         let shown = self.mounts.iter().filter(|(point, _)| within(point, DATA_DIR).is_none());
@@ -280,7 +298,7 @@ impl View {
         });
         match places.min() {
             Some((_, place)) => Some((Provided::Link(place), None)),
-            None => describe(target),
+            None => describe(target, fixed_time),
         }
     }
 }
@@ -291,14 +309,17 @@ fn library(path: &str, directories: &[impl AsRef<Path>]) -> Option<Found> {
     let is_wanted = LIBRARY_DIRECTORIES.contains(&directory)
         && name.split('.').skip(1).any(|part| part == "so");
     let mut candidates = directories.iter().filter(|_| is_wanted).map(|it| it.as_ref().join(name));
-    describe(candidates.find(|it| it.is_file())?)
+    describe(candidates.find(|it| it.is_file())?, fixed_time)
 }
 
-/// A file keeps its real time, because the caches of Python and Java are valid only for that.
-fn describe(real: PathBuf) -> Option<Found> {
+fn fixed_time(_: &fs::Metadata) -> i64 {
+    FILE_TIME_S.into()
+}
+
+fn describe(real: PathBuf, time: fn(&fs::Metadata) -> i64) -> Option<Found> {
     let metadata = fs::metadata(&real).ok().filter(|_| !is_volatile(&real))?;
     let (len, is_executable) = (metadata.len(), metadata.mode() & 0o111 != 0);
-    let file = Provided::File { len, is_executable, modified_s: Some(metadata.mtime()) };
+    let file = Provided::File { len, is_executable, modified_s: Some(time(&metadata)) };
     let provided =
         if metadata.is_dir() { Provided::Directory } else { metadata.is_file().then_some(file)? };
     Some((provided, Some(real)))

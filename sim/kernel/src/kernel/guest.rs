@@ -64,6 +64,13 @@ pub enum Sink {
     Assertions,
 }
 
+impl Sink {
+    /// Returns the maximum length of a line, in bytes. The rest becomes further lines.
+    pub const fn line_limit(self) -> usize {
+        if matches!(self, Sink::Log) { 16 << 10 } else { 1 << 20 }
+    }
+}
+
 /// A read-only entry that a backend supplies.
 #[derive(Clone, Debug)]
 pub enum Provided {

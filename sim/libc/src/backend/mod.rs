@@ -51,6 +51,7 @@ static END: OnceLock<mpsc::Sender<Result<(), Escape>>> = OnceLock::new();
 static READABLE: OnceLock<Vec<PathBuf>> = OnceLock::new();
 /// The computations before which a thread of a command sleeps.
 pub(crate) static DELAYS: Mutex<Vec<[u64; 2]>> = Mutex::new(Vec::new());
+pub(crate) static FILE_POLICY: OnceLock<&dyn mettle_kernel::FilePolicy> = OnceLock::new();
 pub(crate) static LOOPS: Mutex<Option<Vec<[u64; 2]>>> = Mutex::new(None);
 
 pub(crate) const HANDLERS: Handlers = Handlers {

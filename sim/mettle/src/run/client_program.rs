@@ -19,6 +19,7 @@ use crate::system::{Caller, Rotation, TIMED_OUT, TimeLeft};
 use crate::system_file::command;
 use crate::{Answer, Node};
 
+const LINE_BYTES: usize = mettle_kernel::Sink::Answers.line_limit();
 const FORMS: &str = r#"each line of its standard output must be {"id":N,"ok":RESULT}, {"id":N,"fail":"why"} or {"id":N,"unknown":"why"}; print anything else to standard error"#;
 
 /// The requests that a program has, and its answer to the latest.
@@ -93,6 +94,12 @@ impl Run {
         let state = &mut *self.state();
         let mailbox = state.mailboxes.entry(host).or_default();
         let problem = match parse(line) {
+            None if line.len() >= LINE_BYTES => {
+                format!(
+                    "a line may have at most {} MiB: return less in one answer",
+                    LINE_BYTES >> 20
+                )
+            }
             None => FORMS.to_owned(),
             Some((id, _)) if id <= mailbox.answered || id > mailbox.sent => {
                 format!("no request with the id {id} awaits an answer")

@@ -50,9 +50,9 @@ pub fn cargo_mettle() -> u8 {
         Err(code) => return code,
     };
     let missing =
-        || Err(format!("{} is not the report of a test: it has no program.json", report.display()));
-    let ended = program::delegate(&arguments).unwrap_or_else(missing);
-    ended.inspect_err(|error| say(&format!("error: {error}"))).unwrap_or(EXIT_ERROR)
+        || format!("{} is not the report of a test: it has no program.json", report.display());
+    say(&format!("error: {}", program::delegate(&arguments).unwrap_or_else(missing)));
+    EXIT_ERROR
 }
 
 /// Carries out a command within the test. Returns its exit code.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_scenarios::file::read_text;
-use mettle_scenarios::system::{self as file, Place, Program, SystemFile};
+use mettle_scenarios::system::{self as file, Meanings, Place, Program, SystemFile};
 use mettle_world::host::Host;
 
 use super::Test;
@@ -24,10 +24,14 @@ use crate::workload::{NO_MODEL, Opaque, Workload, workload};
 use crate::{Action, FileSystem, Role};
 
 /// Reads a system file. `settings` replace the values of its variables.
-pub(super) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Test, String> {
+pub(super) fn load(
+    path: &Path,
+    settings: BTreeMap<String, String>,
+    meanings: &Meanings,
+) -> Result<Test, String> {
     let text =
         read_text(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    let file = SystemFile::parse_with_images(path, &text, &settings, mettle_images::open)
+    let file = SystemFile::parse_with_images(path, &text, &settings, mettle_images::open, meanings)
         .map_err(|error| error.to_string())?;
     let (model, promises) = match &file.clients {
         None => (&NO_MODEL as _, Promised::default()),
@@ -64,6 +68,7 @@ pub(super) fn load(path: &Path, settings: BTreeMap<String, String>) -> Result<Te
         Source::SystemFile(path.display().to_string(), file.faults.map(|it| it.join(", ")));
     test.holds_threads = file.holds_threads;
     test.unused_variables = file.unused_variables;
+    (test.file_words, test.sources) = (file.file_words, file.sources);
     test.file_system = Some(if file.is_posix { FileSystem::Posix } else { FileSystem::Journalled });
     Ok(test)
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::system::Generator;
+use mettle_sweep::child::Group;
 
 use crate::history::quote;
 use crate::workload::Workload;
@@ -46,7 +47,9 @@ fn run(generator: &Generator, seed: u64, count: usize) -> Result<String, String>
     let mut command = Command::new(&generator.command[0]);
     command.args(&generator.command[1..]).arg(seed.to_string()).arg(count.to_string());
     command.current_dir(&generator.directory).stdin(Stdio::null()).stdout(Stdio::piped());
-    let mut child = command.spawn().map_err(|error| format!("cannot start: {error}"))?;
+    let cannot_start = |error| format!("cannot start: {error}");
+    let _group = Group::around(&mut command).map_err(cannot_start)?;
+    let mut child = command.spawn().map_err(cannot_start)?;
     let stdout = child.stdout.take().expect("it is a pipe");
     let (sender, receiver) = mpsc::channel();
     std::thread::spawn(move || {

@@ -30,6 +30,7 @@ mod from_file;
 mod generator;
 mod groups;
 mod profile;
+mod relocation;
 mod replay;
 mod runner;
 mod seed_runs;
@@ -86,6 +87,10 @@ pub(crate) struct Test {
     pub(crate) holds_threads: bool,
     /// The variables of a system file that none of its texts uses.
     pub(crate) unused_variables: Vec<String>,
+    /// The arguments in a system file that may stand for a file beside it.
+    pub(crate) file_words: Vec<mettle_scenarios::system::FileWord>,
+    /// The texts that a system file consists of, and the ids of its images.
+    pub(crate) sources: Vec<String>,
     pub(crate) options: Options,
     pub(crate) search: Search,
 }
@@ -132,6 +137,8 @@ impl Test {
             has_garbage: None,
             holds_threads: true,
             unused_variables: Vec::new(),
+            file_words: Vec::new(),
+            sources: Vec::new(),
             options: Options::new(),
             search: Search::default(),
         }
@@ -197,10 +204,15 @@ fn child(find: impl FnOnce(&Job) -> Result<Test, String>) -> ! {
                 job.site
             ));
         }
+        crate::executables::file_policy::apply(job.pinned.clone(), &test.file_words);
         let system = System { rules: job.rules.clone(), ..test.system };
         crate::report::perform(&job, &system, &mut input)
     });
-    let result = result.map_err(|reason| Aborted { reason, stuck: crate::run::stuck() });
+    let result = result.map_err(|reason| Aborted {
+        reason,
+        stuck: crate::run::stuck(),
+        correction: crate::executables::file_policy::correction(),
+    });
     let line =
         format!("{MARKER}{}\n", serde_json::to_string(&result).expect("a result serializes"));
     let is_written = output.and_then(|mut output| output.write_all(line.as_bytes())).is_ok();

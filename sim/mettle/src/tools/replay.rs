@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use mettle_checker::display::time;
+use mettle_checker::display::{cut, time};
 use mettle_debugger::{Output, Request, Socket, Target};
 use mettle_reports::program;
 use mettle_reports::verdict::{Status, Verdict};
@@ -14,6 +14,9 @@ use super::runner::Runner;
 use super::{Problem, say};
 use crate::job::Judged;
 use crate::origin::Origin;
+
+/// The length of the list of files that a replay does not see, in characters.
+const ADDED_CHARS: usize = 300;
 
 /// Returns the time that `--at` or `--before-violation` names in a recorded run (ns).
 pub(super) fn moment_ns(
@@ -77,6 +80,7 @@ impl Runner {
     /// Runs a report's plan. Fails if that is not the run that the report recorded.
     pub(super) fn reproduce(&mut self, report: &Path) -> Result<(Plan, Judged), Problem> {
         let (plan, recorded) = self.read(report)?;
+        self.pin_files(report);
         let judged = self.run(&self.job_around(plan.clone(), None))?;
         if judged.verdict.trace_hash != recorded.trace_hash {
             let cause = self.difference(report, &recorded, &judged);
@@ -91,6 +95,7 @@ impl Runner {
         let report = &arguments.report();
         let check = arguments.get::<String>("check");
         let (plan, recorded) = self.read(report)?;
+        self.pin_files(report);
         let stop_ns = moment_ns(arguments, &recorded, check.as_deref())?;
         let core = target(arguments, "core", &plan)?;
         let is_relayed = arguments.has("stdio");
@@ -132,6 +137,13 @@ impl Runner {
             // They include the result under the other profile.
             judged.verdict.notes = recorded.notes;
         }
+        let added = self.pinned.added.iter().map(|path| path.display().to_string());
+        let added = cut(&added.collect::<Vec<_>>().join(", "), ADDED_CHARS);
+        let run = if added.is_empty() {
+            run
+        } else {
+            format!("{run}; it does not see the newer files {added}")
+        };
         let Verdict { seed, verdict: status, .. } = judged.verdict;
         parts.push(match wanted(&judged.verdict, check.as_deref()) {
             Ok(_) if stop_ns.is_some() && around_ns.is_none() => {

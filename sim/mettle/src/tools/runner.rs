@@ -1,23 +1,28 @@
 //! Runs jobs in child processes.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Output;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use mettle_checker::display::abridged;
 use mettle_reports::excerpt::Shapes;
 use mettle_reports::program::{CALLER_DIRECTORY, Program};
 use mettle_scenarios::settings::Floor;
+use mettle_scenarios::system::Meanings;
 use mettle_scenarios::time::SECOND;
 use mettle_scenarios::{Plan, Scenario, seeds};
-use mettle_sweep::child::{self, Cost, Forward};
+use mettle_sweep::child::{self, Cost};
 
 use super::arguments::Arguments;
 use super::{Problem, Test, say};
+use crate::executables::Executables;
+use crate::executables::file_policy::Pinned;
 use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER, Stuck};
 use crate::scenario::Source;
-use crate::{fault_list, holds, known, saved, scenario, system_file};
+use crate::{fault_list, holds, known, origin, saved, scenario, system_file};
 
 /// How much of a crashed child's standard error is shown, in characters.
 const STDERR_CHARS: usize = 4000;
@@ -46,6 +51,19 @@ pub(super) struct Runner {
     pub(super) directory: PathBuf,
     /// The number of parallel runs.
     pub(super) jobs: usize,
+    /// What makes the runs see the files of the report that is being examined.
+    pub(super) pinned: Pinned,
+}
+
+/// Says once that a file is not given to the program whose argument has its name.
+fn warn_of_data(word: &str) {
+    static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+    if WARNED.lock().is_ok_and(|mut warned| warned.insert(word.to_owned())) {
+        say(&format!(
+            "warning: a program creates `{word}`, so it does not get the file of that name beside the system file; \
+             to start from that, mount it under /data"
+        ));
+    }
 }
 
 impl Runner {
@@ -68,7 +86,12 @@ impl Runner {
         );
         let reports =
             path.ancestors().nth(3).unwrap_or(Path::new("target")).join("simulations").join(label);
-        Runner::of(test, name.clone(), Program { path, test: name, directory }, reports)
+        Runner::of(
+            test,
+            name.clone(),
+            Program { path, test: name, directory, location: None },
+            reports,
+        )
     }
 
     /// Prepares a test that `program` can start again, and whose reports go to `directory`.
@@ -94,7 +117,15 @@ impl Runner {
         test.system.rules.known =
             test.known.as_deref().map(known::load).transpose().map_err(Problem::Error)?;
         test.system.rules.file_system = test.file_system.unwrap_or(test.system.rules.file_system);
-        Ok(Runner { test, plans, name, program, directory, jobs: mettle_sweep::pool::cores() })
+        Ok(Runner {
+            test,
+            plans,
+            name,
+            program,
+            directory,
+            jobs: mettle_sweep::pool::cores(),
+            pinned: Pinned::default(),
+        })
     }
 
     /// Applies `--faults`, `--no-holds` and `--max-run-seconds`.
@@ -141,6 +172,26 @@ impl Runner {
         Ok(self)
     }
 
+    /// Returns the directory of the system file, or the working directory of a Rust test.
+    pub(super) fn project(&self) -> &Path {
+        let of_file = Path::new(&self.program.test).parent();
+        of_file
+            .filter(|_| self.test.system.rules.settings.is_some())
+            .unwrap_or(&self.program.directory)
+    }
+
+    /// Lets the runs see the files as a report's run did, if the system is unchanged.
+    pub(super) fn pin_files(&mut self, report: &Path) {
+        // A larger job would move the allocations of a Rust test.
+        if self.test.system.rules.settings.is_some()
+            && origin::is_recorded(self.program.test.as_ref(), report)
+            && let Ok(recorded) = Program::read(report)
+            && let Some(old) = Path::new(&recorded.test).parent()
+        {
+            self.pinned = Executables::pin(report, old, self.project()).unwrap_or_default();
+        }
+    }
+
     pub(super) fn job(&self, plan: Plan) -> Job {
         Job {
             site: self.test.site(),
@@ -150,6 +201,8 @@ impl Runner {
             keeps_all_events: false,
             delays: Vec::new(),
             loops: Vec::new(),
+            meanings: Meanings::new(),
+            pinned: self.pinned.clone(),
             observation: job::Observation::default(),
             output: job::Output::default(),
         }
@@ -213,6 +266,15 @@ impl Runner {
             Ok(judged) => {
                 Ok(Judged { real_time: Duration::from_secs_f64(cost.wall_seconds), ..judged })
             }
+            // A word that is no input stays so, which ends the corrections.
+            Err(Aborted { correction: Some((word, is_input)), .. }) => {
+                if !is_input {
+                    warn_of_data(&word);
+                }
+                let mut job = job.clone();
+                job.meanings.insert(word, is_input);
+                self.run_and_add(&job, total)
+            }
             Err(Aborted { stuck: Some(Stuck::Counting(site)), .. })
                 if job.loops.len() < LOOPS_MAX && !job.loops.contains(&site) =>
             {
@@ -244,6 +306,6 @@ impl Runner {
         if std::env::temp_dir().starts_with(mettle_libc::DATA_DIR) {
             command.env("TMPDIR", "/tmp");
         }
-        child::run(&mut command, &job.encode()?, &Forward::default())
+        child::run_attached(&mut command, &job.encode()?)
     }
 }

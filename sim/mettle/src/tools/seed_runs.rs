@@ -11,10 +11,11 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
 use mettle_sweep::child::Cost;
 use mettle_sweep::driver::{Identity, Shrunk, Subject};
-use mettle_sweep::{Cause, Outcome, RunRecord, digest, pool};
+use mettle_sweep::{Cause, FileHashes, Outcome, RunRecord, digest, pool};
 
 use super::runner::Runner;
 use super::{Failure, Problem, cause};
+use crate::executables::has_hash;
 use crate::job::Judged;
 use crate::planner;
 
@@ -23,6 +24,8 @@ pub(super) struct SeedRuns<'a> {
     repro: &'a str,
     shrink_for: Duration,
     stops_at_failure: bool,
+    /// Whether a checkpoint needs the files that each run reads.
+    pub(super) hashes_files: bool,
     /// What is known of each failed run, by its report directory.
     failed: Mutex<BTreeMap<String, Stage>>,
 }
@@ -47,7 +50,14 @@ impl<'a> SeedRuns<'a> {
         shrink_for: Duration,
         stops_at_failure: bool,
     ) -> SeedRuns<'a> {
-        SeedRuns { runner, repro, shrink_for, stops_at_failure, failed: Mutex::default() }
+        SeedRuns {
+            runner,
+            repro,
+            shrink_for,
+            stops_at_failure,
+            hashes_files: false,
+            failed: Mutex::default(),
+        }
     }
 
     fn failed(&self) -> MutexGuard<'_, BTreeMap<String, Stage>> {
@@ -84,8 +94,13 @@ impl<'a> SeedRuns<'a> {
         let report = self.report_of(seed, crash_point.as_deref());
         let mut job = runner.job(plan);
         job.output.error_report = Some(report.clone().into());
-        let mut cost = Cost::default();
-        let mut run = || runner.run_and_add(&job, &mut cost).map(|judged| judged.verdict);
+        job.output.has_executables = self.hashes_files;
+        let (mut cost, mut files) = (Cost::default(), FileHashes::new());
+        let mut run = || {
+            let judged = runner.run_and_add(&job, &mut cost)?;
+            files = self.files(&judged);
+            Ok(judged.verdict)
+        };
         let verdict = run().and_then(|verdict| {
             let differs = verdict.verdict == Status::Pass
                 && is_repeated
@@ -114,7 +129,11 @@ impl<'a> SeedRuns<'a> {
         };
         record.cpu_seconds = cost.cpu_seconds;
         record.peak_mb = cost.peak_mb;
-        RunRecord { crash_point, ..record }
+        RunRecord { crash_point, files, ..record }
+    }
+
+    fn files(&self, judged: &Judged) -> FileHashes {
+        judged.executables.iter().flat_map(|used| used.of_programs(self.runner.project())).collect()
     }
 
     /// Counts the disk operations of each node, crashes it at a sample of them, and then again while it recovers.
@@ -212,19 +231,44 @@ impl Subject for SeedRuns<'_> {
         shrunk
     }
 
+    fn check_reports(&self) -> std::io::Result<()> {
+        let name = self.runner.report_name(0);
+        mettle_output::report::check_seeds(&self.runner.directory, name.trim_end_matches('0'))
+    }
+
+    fn change(&self, files: &FileHashes, seed: Option<u64>) -> Option<String> {
+        let runner = self.runner;
+        if let Some((name, _)) =
+            files.iter().find(|(name, hash)| !has_hash(&runner.project().join(name), hash))
+        {
+            return Some(format!("{name} has changed"));
+        }
+        // Only a run shows whether a new file takes the place of an old one, or is read besides.
+        let seed = seed.filter(|_| !files.is_empty())?;
+        let judged = runner.plan(seed).map_err(Problem::Error).and_then(|plan| {
+            let mut job = runner.job(plan);
+            job.output.has_executables = true;
+            runner.run(&job)
+        });
+        match judged {
+            Ok(judged) => {
+                let new = self.files(&judged).into_keys().find(|name| !files.contains_key(name));
+                new.map(|name| format!("it now reads {name}"))
+            }
+            Err(problem) => Some(reason(problem)),
+        }
+    }
+
     fn identity(&self) -> Result<Identity, String> {
         let Runner { test, program, name, .. } = self.runner;
-        let read = |path: &Path| {
-            std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))
-        };
+        let build = std::fs::read(&program.path)
+            .map_err(|error| format!("{}: {error}", program.path.display()))?;
         let rules = &test.system.rules;
-        // A system file is the whole test, and a Rust test is part of its program.
-        let file = if rules.settings.is_some() { read(program.test.as_ref())? } else { Vec::new() };
         let options = (&rules.settings, &rules.known, rules.file_system, test.search.crash_points);
-        let inputs = serde_json::to_vec(&(digest(&file), self.runner.plan(0)?, options));
+        let inputs = serde_json::to_vec(&(&test.sources, self.runner.plan(0)?, options));
         let inputs = digest(&inputs.map_err(|error| error.to_string())?);
         Ok(Identity {
-            build: digest(&read(&program.path)?),
+            build: digest(&build),
             inputs: [(name.clone(), inputs)].into(),
             plants: Vec::new(),
         })

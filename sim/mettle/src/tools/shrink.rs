@@ -93,6 +93,7 @@ impl Runner {
         directory: &Path,
         limit: Duration,
     ) -> Result<Failure, Problem> {
+        mettle_output::report::check(directory).map_err(Problem::error)?;
         let finding = wanted(&judged.verdict, check)?;
         let bucket = finding.bucket();
         let original = &plan.clone();
@@ -155,7 +156,11 @@ pub(super) fn add_to_page(
 ) -> Result<(), Problem> {
     let path = directory.join("index.html");
     let added = std::fs::read_to_string(&path).and_then(|page| {
-        std::fs::write(&path, html::learns(&page, addition, data).unwrap_or(page))
+        mettle_output::write(
+            &path,
+            mettle_output::Kind::Page,
+            html::learns(&page, addition, data).unwrap_or(page),
+        )
     });
     added.map_err(|error| Problem::Error(format!("{}: {error}", path.display())))
 }

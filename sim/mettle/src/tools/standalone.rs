@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 
 use mettle_reports::program::{self, Program};
 use mettle_reports::verdict::Status;
-use mettle_scenarios::file::read_text;
+use mettle_scenarios::system::Meanings;
 
 use super::arguments::{Arguments, standalone_grammar};
 use super::command::{self, explain, finish};
 use super::failure::describe;
 use super::runner::{Plans, Runner};
-use super::{Problem, Summary, Test, child, from_file, say, sweep_command};
+use super::{Problem, Summary, Test, child, from_file, relocation, say, sweep_command};
 use crate::job::CHILD;
-use crate::report::{TOOL, commands};
+use crate::report::{TOOL, commands, write_program};
 use crate::rules::Rules;
 
 /// The main function of `mettle`. Returns its exit code.
@@ -68,7 +68,9 @@ fn as_test_program(file: &Path, words: &[OsString], arguments: Vec<OsString>) ->
         return 0;
     }
     if arguments[0] == CHILD {
-        child(|job| from_file::load(file, job.rules.settings.clone().unwrap_or_default()));
+        child(|job| {
+            from_file::load(file, job.rules.settings.clone().unwrap_or_default(), &job.meanings)
+        });
     }
     let report = arguments.iter().map(PathBuf::from).find(|it| it.join(program::FILE).is_file());
     command::main(of_report(file, &report.unwrap_or_default()), arguments)
@@ -76,13 +78,19 @@ fn as_test_program(file: &Path, words: &[OsString], arguments: Vec<OsString>) ->
 
 /// Returns the system file of a report, if it has one.
 fn recorded_file(report: &Path) -> Result<Option<PathBuf>, String> {
-    let path = report.join(program::FILE);
-    let text = read_text(&path).map_err(|error| {
+    let program = Program::read(report).map_err(|error| {
         format!("{} is not a report: {}: {error}", report.display(), program::FILE)
     })?;
-    let program: Program =
-        serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))?;
-    Ok(Rules::of_report(report)?.and_then(|rules| rules.settings).map(|_| program.test.into()))
+    if Rules::of_report(report)?.and_then(|rules| rules.settings).is_none() {
+        return Ok(None);
+    }
+    let report = report.canonicalize().map_err(|error| format!("{}: {error}", report.display()))?;
+    let file = relocation::system_file(&program, &report);
+    let is_here = std::env::current_dir().is_ok_and(|current| current == program.directory);
+    if !is_here || file != Path::new(&program.test) {
+        say(&format!("mettle: the system file is {}", file.display()));
+    }
+    Ok(Some(file))
 }
 
 fn of_report(file: &Path, report: &Path) -> Result<Runner, Problem> {
@@ -92,7 +100,7 @@ fn of_report(file: &Path, report: &Path) -> Result<Runner, Problem> {
 }
 
 fn load(file: &Path, settings: BTreeMap<String, String>) -> Result<Test, Problem> {
-    from_file::load(file, settings).map_err(Problem::Error)
+    from_file::load(file, settings, &Meanings::new()).map_err(Problem::Error)
 }
 
 fn runner(file: &Path, test: Test, reports: Option<PathBuf>) -> Result<Runner, Problem> {
@@ -100,12 +108,14 @@ fn runner(file: &Path, test: Test, reports: Option<PathBuf>) -> Result<Runner, P
         std::env::current_exe().map_err(Problem::error)?,
         std::env::current_dir().map_err(Problem::error)?,
     );
-    let absolute = directory.join(file).into_os_string().into_string();
+    let project = directory.join(file).with_file_name("").canonicalize().map_err(Problem::error)?;
+    let absolute =
+        project.join(file.file_name().unwrap_or_default()).into_os_string().into_string();
     let absolute =
         absolute.map_err(|path| Problem::Error(format!("{} is not UTF-8", path.display())))?;
     let name = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     let reports = reports.unwrap_or_else(|| Path::new("target/simulations").join(&name));
-    Runner::of(test, name, Program { path, test: absolute, directory }, reports)
+    Runner::of(test, name, Program { path, test: absolute, directory, location: None }, reports)
 }
 
 /// Prepares the system file of `run` or `sweep`.
@@ -131,6 +141,9 @@ impl Runner {
         let seed = seed.unwrap_or(own);
         let plan = self.plan(seed).map_err(Problem::Error)?;
         let report = self.directory.join(self.report_name(seed));
+        mettle_output::report::check(&report).map_err(Problem::error)?;
+        // A directory must have a file of Mettle's to be hidden from the run, as it will be from the next.
+        write_program(&self.directory, &self.program).map_err(Problem::error)?;
         let judged = self.report(plan, &report)?;
         let Some(finding) = judged.verdict.findings.first() else {
             let mut summary = Summary::new(self)?;

@@ -128,7 +128,8 @@ impl Runner {
             output: output(&flags.output, &self.directory),
         };
         let stops_at_failure = flags.max_failures == Some(1);
-        let runs = SeedRuns::new(self, repro, shrink_for, stops_at_failure);
+        let mut runs = SeedRuns::new(self, repro, shrink_for, stops_at_failure);
+        runs.hashes_files = flags.checkpoint.is_some();
         let mut reviewer = Reviewer::new(Some(&self.test), Summary::new(self)?);
         let finished = driver.run(&runs, &mut reviewer, progress).map_err(Problem::Error)?;
         let details = if finished.groups.is_empty() {

@@ -47,11 +47,11 @@ pub(super) fn sweep(runner: Result<Runner, Problem>, arguments: &Arguments) -> u
     let mut flags = SweepFlags::of(&arguments.values);
     flags.resolve(program::resolve);
     let is_json = flags.output.json;
-    let mut is_default_length = false;
+    let mut has_unnamed_seeds = false;
     let swept = runner.and_then(|runner| {
         let mut runner = runner.with_run_options(arguments)?;
         let repro = runner.adopt(arguments, &mut flags)?;
-        is_default_length = flags.is_default_length;
+        has_unnamed_seeds = flags.is_default_length || flags.fresh;
         runner.sweep_with(flags, &repro, &Terminal)
     });
     let Ok(Swept { finished, details }) = swept.inspect_err(|problem| say(&problem.to_string()))
@@ -77,7 +77,7 @@ pub(super) fn sweep(runner: Result<Runner, Problem>, arguments: &Arguments) -> u
             }
         }
     };
-    let seeds = is_default_length.then(|| format!("seeds {}", finished.summary.seeds));
+    let seeds = has_unnamed_seeds.then(|| format!("seeds {}", finished.summary.seeds));
     let lines = text.iter().chain(&seeds).chain(&finished.footer).map(String::as_str);
     let own_code = show(&finished, lines, is_json);
     code.filter(|_| finished.errors.is_empty()).unwrap_or(own_code)

@@ -18,6 +18,7 @@ mod programs;
 mod project;
 mod redis;
 mod support;
+mod surroundings;
 mod system_files;
 
 fn main() -> std::process::ExitCode {

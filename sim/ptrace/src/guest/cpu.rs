@@ -70,7 +70,7 @@ impl Cpu {
         page: &mut SharedPage,
     ) -> bool {
         if instruction == Instruction::Cpuid {
-            [r.rax, r.rbx, r.rcx, r.rdx] = cpuid(r.rax as u32).map(u64::from);
+            answer_cpuid(r);
         } else if let Some(counter) = self.read_counter(page) {
             (r.rax, r.rdx) = (counter & 0xffff_ffff, counter >> 32);
         } else {
@@ -94,6 +94,10 @@ impl Cpu {
         self.counter = self.counter.max(clock.monotonic_ns).wrapping_add(step.into());
         Some(self.counter)
     }
+}
+
+pub(super) fn answer_cpuid(r: &mut Registers) {
+    [r.rax, r.rbx, r.rcx, r.rdx] = cpuid(r.rax as u32).map(u64::from);
 }
 
 /// Describes an Intel Westmere, which meets x86-64-v2. Returns `eax`, `ebx`, `ecx` and `edx`.

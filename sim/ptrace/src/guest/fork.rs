@@ -27,7 +27,7 @@ impl Guest {
             atomics: self.atomics.clone(),
             file_code: None,
             loops: self.loops.clone(),
-            entropy: self.entropy.clone(),
+            replaced: self.replaced.clone(),
             initial_vectors: self.initial_vectors.clone(),
             ..*self
         };

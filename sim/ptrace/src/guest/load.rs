@@ -2,6 +2,7 @@
 //! loader from the real root.
 
 use std::fs::File;
+use std::ops::Range;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileExt as _;
 
@@ -15,6 +16,8 @@ const BASE: u64 = 0x5000_0000_0000;
 /// No segment may end beyond this offset.
 const SIZE_MAX: u64 = 1 << 36;
 const HEADER_BYTES: usize = 56;
+const SECTION_HEADER_BYTES: usize = 64;
+const SHF_EXECINSTR: u64 = 4;
 
 struct Segment {
     kind: u32,
@@ -35,6 +38,17 @@ pub(super) struct Layout {
 
 fn word(bytes: &[u8], at: usize) -> u64 {
     bytes[at..].first_chunk().map_or(0, |word| u64::from_le_bytes(*word))
+}
+
+/// Returns where an ELF file has instructions, if it lists its sections.
+pub(super) fn code_sections(file: &File) -> Option<Vec<Range<u64>>> {
+    let mut header = [0; 64];
+    file.read_exact_at(&mut header, 0).ok().filter(|()| header.starts_with(b"\x7fELF"))?;
+    let count = u16::from_le_bytes([header[60], header[61]]);
+    let mut sections = vec![0; usize::from(count) * SECTION_HEADER_BYTES];
+    file.read_exact_at(&mut sections, word(&header, 40)).ok().filter(|()| count > 0)?;
+    let code = sections.chunks(SECTION_HEADER_BYTES).filter(|it| word(it, 8) & SHF_EXECINSTR != 0);
+    Some(code.map(|it| word(it, 24)..word(it, 24).saturating_add(word(it, 32))).collect())
 }
 
 impl Layout {

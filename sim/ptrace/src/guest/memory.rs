@@ -54,11 +54,13 @@ impl Guest {
         args[4] = fd;
         let result = self.mmap(args);
         self.tracee.require("close a mapped file", libc::SYS_close, &[fd])?;
-        let [_, len, access, flags, ..] = args;
+        let [_, len, access, flags, _, offset] = args;
         if let (Ok(address @ 0..), libc::PROT_EXEC, 0) =
             (&result, access as i32 & libc::PROT_EXEC, flags as i32 & libc::MAP_SHARED)
         {
-            self.trap_entropy(*address as u64..*address as u64 + len)?;
+            let (range, file) =
+                (*address as u64..*address as u64 + len, file.try_clone_to_owned()?.into());
+            self.replace_instructions(range, Some(&file), offset)?;
         }
         result
     }

@@ -5,11 +5,11 @@ mod breakpoint;
 mod counting;
 mod cpu;
 mod debug;
-mod entropy;
 mod fork;
 mod load;
 mod location;
 mod memory;
+mod replaced;
 mod shortcut;
 mod signal;
 mod start;
@@ -115,7 +115,7 @@ pub struct Guest {
     /// The mappings of code from files, in order. `None` if they may have changed.
     file_code: Option<Vec<Mapping>>,
     loops: counting::CountingLoops,
-    entropy: entropy::Replaced,
+    replaced: replaced::Replaced,
 }
 
 impl Guest {
@@ -171,7 +171,7 @@ impl Guest {
                 // The buffer for an answer is invalid, so the call is made after all.
                 Event::Fault { .. } if registers.rip == vdso::COPY => registers.rip = vdso::MISS,
                 Event::Fault { signal: libc::SIGILL, .. }
-                    if self.entropy.execute(&self.tracee, &mut self.cpu, registers) => {}
+                    if self.replaced.execute(&self.tracee, &mut self.cpu, registers) => {}
                 Event::Fault { signal, code, address } => {
                     let info = SignalInfo::new(signal, code, address);
                     let Some(instruction) = Instruction::trapped(&self.tracee, registers, info)

@@ -1,5 +1,6 @@
 //! Prepares a new process, so that nothing of the real machine reaches its first instruction.
 
+use std::fs::File;
 use std::io;
 use std::ops::Range;
 
@@ -10,8 +11,8 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 use super::breakpoint::Breakpoints;
 use super::counting::CountingLoops;
 use super::cpu::{BASE_FEATURES, Cpu};
-use super::entropy::Replaced;
 use super::load::Layout;
+use super::replaced::Replaced;
 use super::signal::ThreadSignals;
 use super::{ADDRESS_END, Guest, TICK, Thread, ThreadId, Threads};
 use crate::error::{Error, Result};
@@ -27,7 +28,7 @@ pub(super) const STACK: Range<u64> = ADDRESS_END - STACK_LEN..ADDRESS_END;
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Support {
-    /// Whether `cpuid` can be trapped. If not, guests see the real CPU.
+    /// Whether `cpuid` can be trapped. If not, the code that a guest generates sees the real CPU.
     pub fixes_cpu: bool,
 }
 
@@ -91,12 +92,13 @@ impl Guest {
             file_code: None,
             sites: [].into(),
             loops: CountingLoops::default(),
-            entropy: Replaced::default(),
+            replaced: Replaced::default(),
         };
         if !support.fixes_cpu {
             for mapping in guest.tracee.mappings()? {
                 if mapping.is_file_code() {
-                    guest.trap_entropy(mapping.range)?;
+                    let file = mapping.real_file().and_then(|path| File::open(path).ok());
+                    guest.replace_instructions(mapping.range, file.as_ref(), mapping.offset)?;
                 }
             }
         }

@@ -21,7 +21,6 @@ const fn need(what: &'static str, is_met: fn() -> bool) -> Need {
 
 const PTRACE: Need =
     need("permission to use ptrace", || !matches!(probe(), Err(Error::NotPermitted(_))));
-const CPUID: Need = need("a CPU that traps cpuid", || probe().is_ok_and(|it| it.fixes_cpu));
 const AVX: Need = need("a CPU with AVX", || is_x86_feature_detected!("avx"));
 const CORES: Need = need("two cores", || cores() > 1);
 const READ_WRITE: u64 = (libc::PROT_READ | libc::PROT_WRITE) as u64;
@@ -236,9 +235,12 @@ fn the_counter_advances_in_seeded_steps_and_uses_the_budget() {
     assert!(count(&first, Stop::ClockBudget) > 0);
 }
 
-#[test(needs(PTRACE, CPUID))]
-fn the_cpu_is_a_fixed_model() {
-    assert_eq!(passes(&own("cpu")).output, "206c2 false\n");
+#[test(needs(PTRACE))]
+fn the_cpu_is_a_fixed_model_with_or_without_a_trap() {
+    for hides_cpu in [true, false] {
+        let program = edited(own("cpu"), |program| program.hides_cpu = hides_cpu);
+        assert_eq!(passes(&program).output, "206c2 800 false\n");
+    }
 }
 
 #[test(needs(PTRACE))]

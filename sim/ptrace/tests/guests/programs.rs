@@ -17,7 +17,11 @@ static WORD: AtomicU64 = AtomicU64::new(0);
 pub(crate) fn run(name: &str) {
     match name {
         "start" => start(),
-        "cpu" => println!("{:x} {}", __cpuid(1).eax, is_x86_feature_detected!("rdrand")),
+        "cpu" => {
+            // `ebx` has the number of the core.
+            let (leaf, has_rdrand) = (__cpuid(1), is_x86_feature_detected!("rdrand"));
+            println!("{:x} {:x} {has_rdrand}", leaf.eax, leaf.ebx);
+        }
         "clocks" => clocks(),
         "counter" => counter(),
         "threads" => threads(),

@@ -20,7 +20,7 @@ pub use mettle_exec::functions_at;
 use mettle_kernel::process::ProcessId;
 use mettle_world::host::Host;
 
-use super::{KERNEL, end, lock, locked, panic, scheduler};
+use super::{FILE_POLICY, KERNEL, end, lock, locked, panic, scheduler};
 use crate::command::{Command, Executables, Server};
 use crate::outcome::Escape;
 use crate::raw::{self, Baton};
@@ -79,8 +79,9 @@ pub(crate) fn start(
     server: Option<Server>,
 ) {
     on_tracer(move |processes| {
-        let machines =
-            MACHINES.get_or_init(|| Machines::on(KERNEL.get().expect("a world exists").clone()));
+        let machines = MACHINES.get_or_init(|| {
+            Machines::on(KERNEL.get().expect("a world exists").clone(), FILE_POLICY.get().copied())
+        });
         let process = Process::start(machines, host, command(), server)
             .map_err(|error| Escape { host: Some(host), ..Escape::new(error.to_string()) })?;
         processes.insert(process.id, process);
@@ -178,6 +179,12 @@ pub(crate) fn end_all() {
 
 pub(crate) fn executables() -> io::Result<Option<Executables>> {
     let Some(machines) = MACHINES.get() else { return Ok(None) };
-    let hashes = machines.files()?.into_iter().map(|file| (file.path, file.hash)).collect();
-    Ok(Some(Executables { hashes, fixes_cpu: mettle_exec::check_support()?.fixes_cpu }))
+    let fixes_cpu = mettle_exec::check_support()?.fixes_cpu;
+    let mut used = Executables { fixes_cpu, ..Executables::default() };
+    for file in machines.files()? {
+        used.listings.extend(file.names.map(|names| (file.path.clone(), names)));
+        used.valid_bytecode.extend(file.is_valid_bytecode.then(|| file.path.clone()));
+        used.hashes.insert(file.path, file.hash);
+    }
+    Ok(Some(used))
 }
