@@ -15,13 +15,15 @@ use mettle_scenarios::{Loader, Plan, Scenario};
 use mettle_world::stream::Streams;
 use serde_json::Value;
 
-use crate::scenario::{NODES_MAX, PROBES, names_of, probe, probes, require_topology};
+use crate::scenario::{
+    NODES_MAX, PROBES, draws, names_of, node_probes, probe, probes, require_topology,
+};
 use crate::schedule::{append_quiet, prepend_quiet, steady_ns};
 use crate::system::System;
-use crate::{Draw, Role, holds, planned_actions};
+use crate::{Draw, Role, holds, long_fault, planned_actions};
 
-/// The clients slow down so that a quiet period has at most about this many operations.
-const QUIET_STEPS: u64 = 1000;
+/// The clients slow down so that a long fault and a quiet period add at most about this many operations.
+const ADDED_STEPS: u64 = 1000;
 /// They are this many times slower until the cluster must be steady, because errors are still explained then.
 const RECOVERY_SLOWDOWN: u64 = 8;
 
@@ -36,7 +38,7 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
     // The name of a swarm shifts its seeds. A test has only one, and should keep its seeds when it is renamed.
     let unnamed = Scenario { name: SWARM_NAME.to_owned(), ..scenario.clone() };
     let mut plan =
-        mettle_plans::planner::without_quiet_period(&unnamed, seed, &[], &probes(system));
+        mettle_plans::planner::without_quiet_period(&unnamed, seed, &[], &node_probes(system));
     plan.scenario.clone_from(&scenario.name);
     // The planner thins out a swarm's traffic to suit Mettle's own server.
     let mut stream = Streams::new(seed).open("plan pace", 0, 0);
@@ -68,13 +70,31 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
     let floor = &scenario.floor;
     let (ok_operations, faults_fired) =
         (floor.ok_operations.unwrap_or(0), floor.faults_fired.unwrap_or(0));
-    plan.floor = Floor { ok_operations, faults_fired, ..Floor::default() };
+    plan.floor.traffic.retain(|key, _| key == Floor::WRITTEN_FAULTS);
+    let traffic = std::mem::take(&mut plan.floor.traffic);
+    plan.floor = Floor { ok_operations, faults_fired, traffic, ..Floor::default() };
     for target in &system.role_targets {
         draw_role_target(&mut plan, scenario, system, target);
     }
     let draws_faults = planned_actions::draw(&mut plan, system) || scenario.swarm.is_some();
-    let quiet = if draws_faults { add_quiet_period(&mut plan, scenario, system) } else { 0..0 };
-    plan.tape = Some(tape(&plan, system, quiet));
+    let busy_ns = plan.duration_ns;
+    let is_quiet_first = is_quiet_first(&plan, scenario, system);
+    let has_quiet_period = draws_faults && !system.is_engine() && system.has_model();
+    if has_quiet_period && !is_quiet_first {
+        mettle_plans::planner::heal_by(&mut plan, busy_ns);
+    }
+    long_fault::add(&mut plan, scenario, system);
+    let recovery_ns = system.rules.recovery_ns;
+    // Drawn faults would excuse all errors of a cluster, so its traffic also gets a period without them.
+    let (quiet, busy) = match (has_quiet_period, is_quiet_first) {
+        (false, _) => (0..0, 0..busy_ns),
+        (true, false) => (append_quiet(&mut plan, recovery_ns), 0..busy_ns),
+        (true, true) => {
+            let quiet = prepend_quiet(&mut plan, recovery_ns);
+            (quiet.clone(), quiet.end..quiet.end + busy_ns)
+        }
+    };
+    plan.tape = Some(tape(&plan, system, busy, quiet));
     plan
 }
 
@@ -108,26 +128,17 @@ fn draw_role_target(plan: &mut Plan, scenario: &Scenario, system: &System, targe
     }
 }
 
-/// Drawn faults would excuse all errors of a cluster, so its traffic also gets a period without them.
-fn add_quiet_period(plan: &mut Plan, scenario: &Scenario, system: &System) -> Range<u64> {
-    if system.is_engine() || !system.has_model() {
-        return 0..0;
-    }
+/// Some runs end with their faults, to show that a node catches up without further writes.
+fn is_quiet_first(plan: &Plan, scenario: &Scenario, system: &System) -> bool {
     let has_fixed_times = !scenario.faults.is_empty()
         || system.roles().iter().any(Role::joins_later)
         || system.rules.buggify_ns > 0 && !names_of(Kind::Buggify).is_empty();
-    // Some runs still end with their faults, to show that a node catches up without further writes.
-    if plan.seed % 4 == 3 && !has_fixed_times {
-        prepend_quiet(plan, system.rules.recovery_ns)
-    } else {
-        append_quiet(plan, system.rules.recovery_ns)
-    }
+    plan.seed % 4 == 3 && !has_fixed_times
 }
 
 /// Returns whether the scenario asks for a fault. A swarm adds restarts to the faults that it draws.
 fn is_named(scenario: &Scenario, planned: &PlannedFault) -> bool {
-    let lists = |words: &[String]| words.iter().any(|word| word == planned.fault.word());
-    scenario.swarm.as_ref().is_none_or(|swarm| lists(&swarm.only) && !lists(&swarm.without))
+    scenario.swarm.as_ref().is_none_or(|swarm| draws(swarm, planned.fault.word()))
         || is_written(scenario, planned)
 }
 
@@ -146,16 +157,17 @@ fn on_all_files(fault: &Fault) -> Fault {
     serde_json::from_value(fields).expect("`any` is a class of files")
 }
 
-fn tape(plan: &Plan, system: &System, quiet: Range<u64>) -> Tape {
+/// Draws the operations. They have the scenario's pace only while it is `busy`.
+fn tape(plan: &Plan, system: &System, busy: Range<u64>, quiet: Range<u64>) -> Tape {
     let streams = Streams::new(plan.seed);
     let mut starts = Vec::new();
-    let quiet_pace_ns =
-        plan.traffic.pace_ns.max((quiet.end - quiet.start) * plan.traffic.clients / QUIET_STEPS);
+    let added_ns = plan.duration_ns - (busy.end - busy.start);
+    let added_pace_ns = plan.traffic.pace_ns.max(added_ns * plan.traffic.clients / ADDED_STEPS);
     let steady_from_ns = quiet.end.saturating_sub(steady_ns(plan, system.rules.recovery_ns));
     for client in 1..=system.clients.unwrap_or(0) {
         let (mut pauses, mut at_ns) = (streams.open("pauses", client.into(), 0), 0);
         for ordinal in 1.. {
-            let pace_ns = if quiet.contains(&at_ns) { quiet_pace_ns } else { plan.traffic.pace_ns };
+            let pace_ns = if busy.contains(&at_ns) { plan.traffic.pace_ns } else { added_pace_ns };
             let pause_ns = 1 + pauses.below(2 * pace_ns);
             at_ns = if (quiet.start..steady_from_ns).contains(&at_ns) {
                 (at_ns + RECOVERY_SLOWDOWN * pause_ns).min(steady_from_ns + pause_ns)
@@ -290,6 +302,19 @@ mod tests {
             0 < recovering && 3 * recovering < steady && faulty < 2 * steady,
             "{faulty} {recovering} {steady}"
         );
+    }
+
+    #[test]
+    fn every_other_seed_has_a_fault_that_outlasts_the_time_to_recover() {
+        let mut system = system(3);
+        system.rules.recovery_ns *= 12;
+        let scenario = load(&Source::default(), &Options::new(), "test", &system).unwrap().0;
+        for seed in 0..8 {
+            let plan = plan(&scenario, seed, &system);
+            let long = plan.faults.iter().find(|it| it.duration_ns > system.rules.recovery_ns);
+            assert_eq!(long.is_some(), seed % 2 == 1);
+            assert!(long.is_none_or(|it| it.at_ns + it.duration_ns < plan.duration_ns));
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@ use mettle_scenarios::file::read_text;
 use mettle_scenarios::names::{ACTION, Names, RoleTarget};
 use mettle_scenarios::number::Number;
 use mettle_scenarios::scenario::written_keys;
-use mettle_scenarios::swarm::Feature;
+use mettle_scenarios::swarm::{Feature, Swarm};
 use mettle_scenarios::system::keys as system_keys;
 use mettle_scenarios::{Loader, Scenario};
 
@@ -28,6 +28,9 @@ pub(crate) type Options = BTreeMap<&'static str, String>;
 
 /// The probe of a node's start.
 pub(crate) const STARTED: &str = "process started";
+
+/// The probe of a client's write that has taken longer than most. The node that the client has asked raises it.
+pub(crate) const SLOW_WRITE: &str = "slow write";
 
 /// The events of the world that a fault can wait for, as `after = "probe:NAME"`.
 pub(crate) const PROBES: [&str; 8] = [
@@ -54,9 +57,20 @@ pub(crate) fn names_of(kind: hook::Kind) -> Vec<&'static str> {
     names
 }
 
-/// Returns the probes of the world and of the program.
-pub(crate) fn probes(system: &System) -> Vec<&'static str> {
+/// Returns the probes that the nodes reach by themselves: those of the world and of the program.
+pub(crate) fn node_probes(system: &System) -> Vec<&'static str> {
     [&PROBES[..], &names_of(hook::Kind::Probe), &system.probes].concat()
+}
+
+/// Returns all probes that a fault can wait for.
+pub(crate) fn probes(system: &System) -> Vec<&'static str> {
+    [node_probes(system), vec![SLOW_WRITE]].concat()
+}
+
+/// Returns whether a swarm lists a kind of fault.
+pub(crate) fn draws(swarm: &Swarm, kind: &str) -> bool {
+    let lists = |words: &[String]| words.iter().any(|word| word == kind);
+    lists(&swarm.only) && !lists(&swarm.without)
 }
 
 /// Maximum number of operations in a plan, without its quiet period.

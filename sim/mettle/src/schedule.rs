@@ -6,8 +6,10 @@ use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::{LONGEST_NS, MILLISECOND, SECOND};
 
-/// Maximum length of a quiet period (ns).
-const QUIET_MAX_NS: u64 = 120 * SECOND;
+/// Returns the maximum length of a quiet period. It always outlasts the time to recover (ns).
+fn quiet_max_ns(recovery_ns: u64) -> u64 {
+    (120 * SECOND).max(recovery_ns + 60 * SECOND)
+}
 
 /// Makes everything in the plan happen `by_ns` later.
 pub(crate) fn delay(plan: &mut Plan, by_ns: u64) {
@@ -35,15 +37,16 @@ fn check_ns(plan: &Plan, recovery_ns: u64) -> u64 {
 
 /// Adds a period without faults before the others, and returns it.
 pub(crate) fn prepend_quiet(plan: &mut Plan, recovery_ns: u64) -> Range<u64> {
-    let quiet_ns = check_ns(plan, recovery_ns).min(QUIET_MAX_NS).min(LONGEST_NS - plan.duration_ns);
+    let quiet_ns = check_ns(plan, recovery_ns)
+        .min(quiet_max_ns(recovery_ns))
+        .min(LONGEST_NS - plan.duration_ns);
     delay(plan, quiet_ns);
     0..quiet_ns
 }
 
-/// Adds a period without faults after the others, and returns it.
+/// Adds a period without faults after the others, and returns it. They must end with the traffic that the plan has.
 pub(crate) fn append_quiet(plan: &mut Plan, recovery_ns: u64) -> Range<u64> {
     let start_ns = plan.duration_ns;
-    mettle_plans::planner::heal_by(plan, start_ns);
     // A fault explains errors for as long again as it has lasted.
     let explains_until = |it: &PlannedFault| {
         it.start.as_ref().map_or(it.at_ns, |start| start.until_ns + start.delay_ns)
@@ -51,7 +54,9 @@ pub(crate) fn append_quiet(plan: &mut Plan, recovery_ns: u64) -> Range<u64> {
     };
     let end_ns = plan.faults.iter().map(explains_until).fold(start_ns, u64::max)
         + check_ns(plan, recovery_ns);
-    plan.duration_ns =
-        end_ns.min(start_ns + QUIET_MAX_NS).next_multiple_of(MILLISECOND).min(LONGEST_NS);
+    plan.duration_ns = end_ns
+        .min(start_ns + quiet_max_ns(recovery_ns))
+        .next_multiple_of(MILLISECOND)
+        .min(LONGEST_NS);
     start_ns..plan.duration_ns
 }

@@ -7,10 +7,12 @@ use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
 use mettle_kernel::HAS_SHARED_WAKEUP;
 use mettle_plans::planner::failed_syncs;
+use mettle_reports::timeline::Leadership;
 use mettle_reports::verdict::{
     self, FaultCount, Finding, NOT_CHECKED, Operations, Status, Verdict,
 };
 use mettle_scenarios::Plan;
+use mettle_world::member::Member;
 use mettle_world::trace::{Keep, Kind, Trace};
 
 use crate::FileSystem;
@@ -18,6 +20,7 @@ use crate::history_check;
 use crate::holds;
 use crate::lead_up::lead_up;
 use crate::planned_actions::name_of;
+use crate::requested;
 use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS};
 use crate::run::{Ended, State};
 use crate::system::System;
@@ -32,6 +35,10 @@ pub(crate) const ERRORS: &str = "errors";
 pub(crate) const RESTARTS: &str = "restarts";
 pub(crate) const CAUGHT_PANICS: &str = "caught panics";
 pub(crate) const BUGGIFIED: &str = "buggified";
+/// Is present if a role of several nodes has had a leader.
+pub(crate) const LEADER_CHANGES: &str = "changes of leader";
+/// Precedes something that the test asks for, for the number of times that it worked.
+pub(crate) const REQUESTED: &str = "worked: ";
 /// Precedes a key that a node has published.
 pub(crate) const PUBLISHED: &str = "published ";
 /// Precedes the name of a program's assertion, for the number of times that it held.
@@ -104,7 +111,7 @@ pub(crate) fn verdict(
             .chain(state.checks.clone())
             .map(|(name, count)| (name.to_owned(), count))
             .collect(),
-        seen: counters(ended),
+        seen: counters(plan, system, ended),
         leaders: state.timeline.leaders.len() as u64,
         trace_hash: format!("{:032x}", trace.hash()),
         plan_hash: format!("{:032x}", plan_hash.hash()),
@@ -133,7 +140,11 @@ fn vacuity(system: &System, state: &State, ok: u64) -> Option<Finding> {
     Some(inconclusive("floor", reason?.to_owned()))
 }
 
-fn counters(Ended { state, totals, .. }: &Ended) -> BTreeMap<String, u64> {
+fn counters(
+    plan: &Plan,
+    system: &System,
+    Ended { state, totals, .. }: &Ended,
+) -> BTreeMap<String, u64> {
     let sites = &state.sites;
     let named = [
         (THREAD_SWITCHES, totals.switches),
@@ -156,6 +167,14 @@ fn counters(Ended { state, totals, .. }: &Ended) -> BTreeMap<String, u64> {
     counters.extend(
         state.assertions.iter().map(|(name, count)| (format!("{ASSERTION}{name:?}"), *count)),
     );
+    let requested = requested::counts(plan, system, state).into_iter();
+    counters.extend(requested.map(|(what, count)| (format!("{REQUESTED}{what}"), count)));
+    let may_change = |leader: &Leadership| {
+        system.members_of(Some(system.role_name(Member::of(leader.member)))).len() > 1
+    };
+    if state.timeline.leaders.iter().any(may_change) {
+        counters.insert(LEADER_CHANGES.to_owned(), state.leader_changes(system));
+    }
     counters.extend(state.hung.iter().map(|host| (format!("hung {host}"), 1)));
     counters
 }
@@ -181,19 +200,7 @@ fn notes(system: &System, state: &State) -> Vec<Finding> {
     let others = others.chain(state.failed_sidecars.iter().map(|name| {
         format!("a node's process `{name}`, which exited with an error: only the first process must stay up")
     }));
-    let others = others.chain(state.synced_in_memory.iter().map(|directory| {
-        format!("the files that a node synced in {directory}/, which each start discards: add it to `disk`")
-    }));
-    let failed = state.actions.iter().filter(|(_, has_succeeded)| !**has_succeeded);
-    let others = others
-        .chain(failed.map(|(name, _)| format!("the action `{name}`, because it never succeeded")));
-    let has_leader_test = system.roles().iter().any(|role| role.leader.is_some());
-    let is_leaderless =
-        has_leader_test && state.origin_ns.is_some() && state.timeline.leaders.is_empty();
-    let others = others.chain(
-        is_leaderless
-            .then(|| "faults at the leader, because no node passed its `leader` test".to_owned()),
-    );
+    let others = others.chain(state.synced_outside());
     let keys = system
         .conditions
         .iter()

@@ -59,8 +59,13 @@ impl Model for Bank {
         Op::Transfer { from, to, amount: 1 + draw.below(BALANCE as u64) as i64 }
     }
 
-    fn final_ops(_: &mut Draw) -> Vec<Op> {
-        vec![Op::Read]
+    fn final_ops(draw: &mut Draw) -> Vec<Op> {
+        // A transfer that is refused is drawn again, and so finds an account that can pay.
+        let transfer = |to| {
+            let from = (to + 1 + draw.below(ACCOUNTS - 1)) % ACCOUNTS;
+            Op::Transfer { from, to, amount: 1 }
+        };
+        [Op::Read].into_iter().chain((0..ACCOUNTS).map(transfer)).chain([Op::Read]).collect()
     }
 
     fn record(op: &Op, _: Option<&Reply>) -> Option<()> {

@@ -50,7 +50,7 @@ impl Model for Kafka {
 
     fn final_ops(draw: &mut Draw) -> Vec<Op> {
         let read = Op::Read((0..draw.keys()).collect());
-        vec![read.clone(), Op::Send(0, draw.unique()), read]
+        [read].into_iter().chain((0..draw.keys()).map(|key| Op::Send(key, draw.unique()))).collect()
     }
 
     fn record(op: &Op, _: Option<&Reply>) -> Option<()> {

@@ -42,7 +42,9 @@ impl Model for Map {
     }
 
     fn final_ops(draw: &mut Draw) -> Vec<Op> {
-        (0..draw.keys()).map(Op::Get).chain([Op::Put(0, draw.unique()), Op::Get(0)]).collect()
+        let keys = 0..draw.keys();
+        let writes = keys.clone().flat_map(|key| [Op::Put(key, draw.unique()), Op::Get(key)]);
+        keys.map(Op::Get).chain(writes).collect()
     }
 
     fn record(op: &Op, reply: Option<&Reply>) -> Option<RegisterOp> {

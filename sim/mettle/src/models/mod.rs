@@ -47,7 +47,7 @@ pub trait Model: 'static {
     fn draw(draw: &mut Draw) -> Self::Op;
 
     /// Returns the operations that must succeed after the faults are healed. They should read everything, so that a
-    /// lost write shows, and then write. Those that only read are also issued after each restart.
+    /// lost write shows, and then write each key. Those that only read are also issued after each restart.
     fn final_ops(draw: &mut Draw) -> Vec<Self::Op>;
 
     /// Returns the operation as the specification sees it. `reply` is `None` if the outcome is unknown. The result is
@@ -160,7 +160,7 @@ impl Crashes {
 pub struct Draw {
     stream: Stream,
     keys: u64,
-    last_value: u64,
+    pub(crate) last_value: u64,
     /// How this run's transactions choose their steps, once one has been drawn.
     contention: Option<Contention>,
     /// For the final operations, the keys that the plan's transactions use.

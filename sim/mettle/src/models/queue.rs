@@ -47,7 +47,7 @@ impl Model for Queue {
     }
 
     fn final_ops(draw: &mut Draw) -> Vec<Op> {
-        vec![Op::Drain, Op::Enqueue(draw.unique()), Op::Drain]
+        vec![Op::Enqueue(draw.unique()), Op::Dequeue, Op::Dequeue, Op::Drain]
     }
 
     fn record(_: &Op, _: Option<&Reply>) -> Option<()> {

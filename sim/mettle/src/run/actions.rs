@@ -83,9 +83,7 @@ impl Run {
     ) {
         let span = self.fault_begins(planned, resolved);
         for member in &resolved.group {
-            let has_succeeded = self.attempt(action, main, *member).await.is_ok();
-            *self.state().actions.entry(action.name).or_default() |= has_succeeded;
-            if has_succeeded {
+            if self.attempt(action, main, *member).await.is_ok() {
                 self.had_effect(planned);
             }
         }

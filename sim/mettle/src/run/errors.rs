@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use mettle_checker::display::duration;
+use mettle_checker::display::{duration, time};
 use mettle_excuses::{Failure, table};
 use mettle_plans::impairment::Impairment::{self, Recovering, Targeted, Unsettled, Wiped};
 use mettle_world::member::Member;
@@ -85,7 +85,7 @@ impl Run {
     }
 
     /// Returns when a cluster's start is over (ns). One node may serve before the others are ready.
-    fn ready_ns(&self, state: &State) -> u64 {
+    pub(super) fn ready_ns(&self, state: &State) -> u64 {
         let start_ns = if self.plan.members > 1 { self.system.rules.recovery_ns } else { 0 };
         state.service.first_success_ns.map_or(u64::MAX, |first_ns| first_ns + start_ns)
     }
@@ -219,6 +219,11 @@ impl Run {
     }
 
     pub(super) fn why_unexplained(&self, state: &State) -> String {
+        if let Some(at_ns) = state.unexplained_election_ns
+            && self.world.now_ns() < at_ns + self.system.rules.recovery_ns
+        {
+            return format!("the leader changed at {}, and no fault explains that", time(at_ns));
+        }
         match state.timeline.faults.iter().max_by_key(|span| span.end_ns) {
             None => "no fault was injected".to_owned(),
             Some(_) if self.system.is_engine() => HEALTHY_DISK.to_owned(),

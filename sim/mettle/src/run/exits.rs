@@ -58,7 +58,10 @@ impl Run {
     pub(super) fn observe(&self, host: Host, happened: Result<Event, Exit>) {
         let has_aborted = happened.as_ref().is_err_and(Exit::is_abort);
         let (mut reason, backtrace) = match (happened, host.member()) {
-            (Ok(event), Some(member)) => return self.reach(probe(event), Some(member)),
+            (Ok(event), Some(member)) => {
+                self.state().node(member).syncs.has_synced_disk |= event == Event::SyncStarted;
+                return self.reach(probe(event), Some(member));
+            }
             (Ok(_), None) => return,
             (Err(Exit::Ended(reason)), _) => (reason, None),
             (Err(Exit::Panicked(message, backtrace)), _) => {
@@ -111,7 +114,7 @@ impl Run {
         state.traffic.crash(self.world.now_ns());
         self.record_crash(state, member, None);
         self.process_ended(state, member);
-        self.unsettle(state, member);
+        self.note_exit_or_join(state, member);
         state.node(member).exit = Some((at_ns, reason.clone()));
         let member = member.into();
         state.timeline.stops.push(Stop {

@@ -52,6 +52,13 @@ impl Pending {
         self.end(FIRST_SCRIPT + script as u16, now_ns);
     }
 
+    /// Returns the records of the pending writes that were called at `at_ns` or earlier.
+    pub(super) fn writes_begun_by(&self, at_ns: u64) -> Vec<usize> {
+        let calls = self.by_lane.values().filter(|call| call.began_ns <= at_ns);
+        let steps = calls.filter_map(|call| call.step.as_ref());
+        steps.filter(|(step, _)| step.is_write).map(|(_, record)| *record).collect()
+    }
+
     pub(super) fn end(&mut self, lane: u16, now_ns: u64) {
         let Some(ended) = self.by_lane.remove(&lane) else { return };
         let from_ns = ended.began_ns.max(std::mem::replace(&mut self.last_return_ns, now_ns));

@@ -1,5 +1,8 @@
 //! Follows which node leads: by its own report, by its output, or by a command.
 
+use std::collections::BTreeMap;
+
+use mettle_plans::impairment::Impairment::{Inconsistent, IoError, NoSpace, Recovering, Wiped};
 use mettle_reports::timeline::{Leadership, RoleChange};
 use mettle_scenarios::fault::Trigger;
 use mettle_scenarios::time::SECOND;
@@ -8,6 +11,7 @@ use mettle_world::member::Member;
 
 use super::{Run, State};
 use crate::role::{LeaderTest, NodeCommand};
+use crate::system::System;
 use crate::system_file::on_host;
 
 /// The pause between two runs of a node's command (ns).
@@ -21,6 +25,16 @@ impl State {
         let mut elected =
             self.timeline.leaders.iter().rev().map(|leader| Member::of(leader.member));
         elected.find(|member| self.nodes[member].is_leader && among(*member))
+    }
+
+    /// Returns how often a node has taken over from another of its role.
+    pub(crate) fn leader_changes(&self, system: &System) -> u64 {
+        let mut latest = BTreeMap::new();
+        let leaders = self.timeline.leaders.iter().map(|leader| Member::of(leader.member));
+        let is_new = |member: &Member| {
+            latest.insert(system.role_name(*member), *member).is_some_and(|last| last != *member)
+        };
+        leaders.filter(is_new).count() as u64
     }
 
     /// Records for the page whether a node leads. Its elections count as terms.
@@ -55,7 +69,12 @@ impl Run {
         }
         let at_ns = self.world.now_ns();
         if !state.timeline.leaders.is_empty() {
-            self.unsettle(state, member);
+            // An election excuses errors only as the effect of something else. Otherwise endless ones would excuse all.
+            if self.explains_election(state) {
+                self.unsettle(state, member);
+            } else {
+                state.unexplained_election_ns = Some(at_ns);
+            }
             state.traffic.may_lose_writes(at_ns);
         }
         if is_leader {
@@ -65,6 +84,21 @@ impl Run {
             self.world.notify();
         }
         state.show_role(member, at_ns);
+    }
+
+    /// Records an exit or a join, which clients may notice, and which may change the leader.
+    pub(super) fn note_exit_or_join(&self, state: &mut State, member: Member) {
+        state.unsettled_until_ns = self.world.now_ns() + self.system.rules.recovery_ns;
+        self.unsettle(state, member);
+    }
+
+    /// Returns whether a change of leader now can follow from the start, a fault, an action, an exit or a join.
+    fn explains_election(&self, state: &State) -> bool {
+        let now_ns = self.world.now_ns();
+        now_ns < self.ready_ns(state).max(state.unsettled_until_ns)
+            || state
+                .impairments
+                .is_any_impaired(&[Recovering, IoError, NoSpace, Inconsistent, Wiped], now_ns)
     }
 
     pub(super) fn note_leader_line(&self, state: &mut State, member: Member, text: &str) {

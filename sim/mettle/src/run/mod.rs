@@ -8,13 +8,14 @@
 //! | `isolated` | starts an isolated node, and answers its requests |
 //! | `programs`, `client_program`, `checker_program`, `assertions` | run helpers, clients and checkers that are programs, and read what programs report |
 //! | `setup`, `scripts`, `node_scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
-//! | `lanes`, `read_back`, `traffic` | hold and issue the operations: planned, after each restart, and final |
-//! | `triggers`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
+//! | `lanes`, `read_back`, `finale`, `traffic` | hold and issue the operations: planned, after each restart, and final |
+//! | `triggers`, `slow_writes`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
 //! | `leaders`, `actions` | follow which node leads, and take an operator's steps |
 //! | `crash_log` | records the crashes, for the report and for `export` |
 //! | `still` | stops a run at a chosen time, and describes its nodes |
 //! | `impairments` | records what the faults have done to each node |
 //! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
+//! | `misplaced_data` | notices data that a node keeps outside its disk |
 //! | `held_time` | deducts the holds of threads from time limits |
 //! | `progress`, `serving`, `readiness` | check the system after the faults are healed |
 
@@ -28,12 +29,14 @@ mod engine;
 mod errors;
 mod exits;
 mod faults;
+mod finale;
 mod hangs;
 mod held_time;
 mod impairments;
 mod isolated;
 mod lanes;
 mod leaders;
+mod misplaced_data;
 mod node_scripts;
 mod nodes;
 mod programs;
@@ -45,6 +48,7 @@ mod scripts;
 mod serving;
 mod setup;
 mod sites;
+mod slow_writes;
 mod state;
 mod still;
 mod stops;

@@ -14,6 +14,7 @@ use mettle_world::stream::FaultId;
 use super::exits::Process;
 use super::hangs::Pending;
 use super::impairments::DiskFaults;
+use super::misplaced_data::Syncs;
 use super::readiness::Progress;
 use super::stops::Stopping;
 use super::{Run, State};
@@ -49,6 +50,7 @@ pub(super) struct NodeState {
     pub(super) has_failed_open: bool,
     pub(super) has_failed_call: bool,
     pub(super) disk: DiskFaults,
+    pub(super) syncs: Syncs,
     pub(super) process: Process,
     /// Its first exit that nothing explains. The run continues, to show whether it stays up at all.
     pub(super) unexplained_exit: Option<Finding>,
@@ -145,7 +147,7 @@ impl Run {
         node.starts += 1;
         if node.starts == 1 {
             if node.joins_after_ns.is_some() {
-                self.unsettle(state, member);
+                self.note_exit_or_join(state, member);
             }
             return;
         }
@@ -168,6 +170,7 @@ impl Run {
             state.show_role(member, self.world.now_ns());
         }
         let node = state.node(member);
+        node.syncs.record_crash(self.world.now_ns(), false);
         node.applied = 0;
         node.paused_by.clear();
         node.stop.is_requested = false;
@@ -196,6 +199,7 @@ impl Run {
             policy.tear_ppm += std::mem::take(&mut policy.garbage_ppm);
         }
         self.hold(member, id);
+        self.state().node(member).syncs.record_crash(self.world.now_ns(), true);
         self.expose_ignored_syncs(member);
         let effect = self.world.power_loss(FaultId(id), member, policy);
         self.record_loss(member);

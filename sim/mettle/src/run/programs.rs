@@ -19,8 +19,6 @@ use crate::rules::{NO_ESCAPE, NO_PANIC, violation};
 const ESCAPES_MAX: usize = 20;
 /// Maximum number of failed background processes that it names.
 const SIDECARS_MAX: usize = 20;
-/// The most directories outside the disk whose syncs are noted.
-const SYNCED_DIRECTORIES_MAX: usize = 5;
 /// For how long a run goes on after its first escape, to name further ones (ns).
 const ESCAPES_NS: u64 = SECOND;
 
@@ -154,12 +152,9 @@ impl Run {
                     failed.insert(quote(name));
                 }
             }
-            Notice::SyncedInMemory(path) if host.member().is_some() => {
-                let directories = &mut self.state().synced_in_memory;
-                if directories.len() < SYNCED_DIRECTORIES_MAX {
-                    directories.insert(quote(
-                        path.rsplit_once('/').map_or(path, |(directory, _)| directory),
-                    ));
+            Notice::SyncedInMemory(path) => {
+                if let Some(member) = host.member() {
+                    self.state().node(member).syncs.record_outside(path);
                 }
             }
             _ => {}

@@ -9,6 +9,7 @@ use mettle_world::member::Member;
 use super::impairments::DAMAGE;
 use super::lanes::Purpose;
 use super::nodes::NodeState;
+use super::serving::REMEDY;
 use super::{Run, State};
 use crate::node::Harness as _;
 use crate::rules::{CONVERGE, EVENTUALLY, violation};
@@ -52,7 +53,7 @@ impl Run {
                 deadline_ns += lag_ns;
                 self.until(self.world.now_ns() + lag_ns, |_| false).await;
             }
-            let unfinished = self.await_final_operations(deadline_ns).await;
+            let unfinished = self.await_final_operations(&mut deadline_ns).await;
             obstacle = if unfinished.is_some() {
                 unfinished
             } else {
@@ -82,17 +83,17 @@ impl Run {
         rules.promises.stale_reads_ns.unwrap_or(if has_replicas { rules.recovery_ns } else { 0 })
     }
 
-    /// Waits for the final operations, and for a read through each node. Otherwise returns what is wrong.
-    async fn await_final_operations(&self, deadline_ns: u64) -> Option<String> {
+    /// Waits for the final operations, and for those through each node. Otherwise returns what is wrong.
+    async fn await_final_operations(&self, deadline_ns: &mut u64) -> Option<String> {
         self.plan_probes(&mut self.state());
         self.state().traffic.is_final = true;
-        let only_probes_remain = |state: &State| {
-            state.traffic.unfinished().is_none_or(|it| it.purpose != Purpose::Final)
-        };
-        if self.until(deadline_ns, only_probes_remain).await {
-            // The final operations may have used up the time.
-            let deadline_ns = deadline_ns.max(self.world.now_ns() + self.system.rules.recovery_ns);
-            self.until(deadline_ns, |state| state.traffic.unfinished().is_none()).await;
+        while !self.until(*deadline_ns, |state| state.traffic.unfinished().is_none()).await {
+            // Many keys, or a long queue, may need more time.
+            let extended_ns = self.state().traffic.advanced_ns + self.system.rules.recovery_ns;
+            if extended_ns <= *deadline_ns || !self.state().findings.is_empty() {
+                break;
+            }
+            *deadline_ns = extended_ns;
         }
         self.unfinished(&self.state())
     }
@@ -183,27 +184,16 @@ impl Run {
     }
 
     fn unfinished(&self, state: &State) -> Option<String> {
-        let step = state.traffic.unfinished()?;
-        if let Purpose::Probe(member) = step.purpose {
-            return Some(self.not_serving(state, step, member));
-        }
-        let op = self.describe(step);
-        if state.nodes.values().any(|node| node.opening_since_ns.is_some()) {
-            return Some("`open` does not return".to_owned());
-        }
-        let mut returns = state.traffic.history.iter().rev().filter_map(|it| it.returned);
-        let is_advancing = returns.next().is_some_and(|it| {
-            self.plan.duration_ns < it.at_ns
-                && self.world.now_ns() < it.at_ns + self.plan.traffic.deadline_ns
-        });
-        if is_advancing && state.traffic.last_error.is_none() {
-            return Some(
-                "the final operations take too long: lower `keys`, or raise `converge_within`"
-                    .to_owned(),
-            );
-        }
-        let error = state.traffic.last_error.as_deref().unwrap_or("no reply");
-        Some(format!("a final operation does not succeed: {op}: {error}"))
+        let (lane, step) = state.traffic.unfinished()?;
+        let (op, error) =
+            (self.describe(step), state.traffic.complaint(lane).unwrap_or("no reply"));
+        Some(if let Purpose::Probe(member) = step.purpose {
+            format!("{member} does not serve: {op}: {error}; {REMEDY}")
+        } else if state.nodes.values().any(|node| node.opening_since_ns.is_some()) {
+            "`open` does not return".to_owned()
+        } else {
+            format!("a final operation does not succeed: {op}: {error}")
+        })
     }
 }
 

@@ -24,9 +24,9 @@ pub(super) struct ReadBack {
 }
 
 impl ReadBack {
-    pub(super) fn new(final_steps: &VecDeque<Step>) -> ReadBack {
+    pub(super) fn new<'s>(final_steps: impl Iterator<Item = &'s Step>) -> ReadBack {
         let mut seen = BTreeSet::new();
-        let reads = final_steps.iter().filter(|it| !it.is_write && seen.insert(it.op.to_string()));
+        let reads = final_steps.filter(|it| !it.is_write && seen.insert(it.op.to_string()));
         ReadBack { reads: reads.cloned().collect(), ..ReadBack::default() }
     }
 

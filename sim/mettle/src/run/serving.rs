@@ -1,39 +1,50 @@
 //! Checks that every intact node serves after the faults are healed, and not only the one that the clients have found.
 //!
-//! A node that has listened on a port must do so again after its restart. After the final operations, a client also
-//! reads with each node first in its list. That node must reply. Its reply may be a refusal or an error, as that of a
-//! follower is, unless the run has shown that all nodes of its role serve alike.
+//! A node that has listened on a port must do so again after its restart. Among the final operations, a client also
+//! reads and writes with each node first in its list. That node must reply. Its reply may be a refusal or an error, as
+//! that of a follower is, unless the run has shown that all nodes of its role serve such operations alike.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_kernel::contacts::{listened_ns, sent_ns};
-use mettle_plans::impairment::Impairment::{Recovering, Unsettled};
+use mettle_workloads::Model;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
-use std::collections::BTreeMap;
 
+use super::errors::DISTURBED;
 use super::lanes::{FINAL, Step, client_host};
 use super::{Run, State};
 use crate::Answer;
 use crate::history::quote;
-use crate::process::RETRY;
 use crate::system::{Caller, TIMED_OUT};
 
-const REMEDY: &str = "`.allow_standbys()` allows this";
+pub(super) const REMEDY: &str = "`.allow_standbys()` allows this";
 const UNREACHED: &str = "whether every node serves, because no client sends requests to some";
 
-/// What the clients have seen of one role, while no fault disturbed the cluster.
+/// How one role has treated the reads, or the writes, while no fault disturbed the cluster.
 #[derive(Default)]
 struct Behaviour {
-    /// The node of the latest successful read, and when that began (ns).
-    last_read: Option<(Member, u64)>,
+    /// The node of the latest success, and when that began (ns).
+    last_success: Option<(Member, u64)>,
     has_several_servers: bool,
-    has_refused: bool,
+    has_failed: bool,
+    /// The nodes that have served, and those that have refused as the model allows any node to.
+    servers: BTreeSet<Member>,
+    refusers: BTreeSet<Member>,
+}
+
+impl Behaviour {
+    fn is_uniform(&self) -> bool {
+        self.has_several_servers && !self.has_failed && self.refusers.is_subset(&self.servers)
+    }
 }
 
 #[derive(Default)]
 pub(super) struct Serving {
-    roles: BTreeMap<&'static str, Behaviour>,
-    /// What was wrong with the latest read through the node whose turn it is.
-    problem: Option<String>,
+    /// By role, and by whether the operations write.
+    roles: BTreeMap<(&'static str, bool), Behaviour>,
+    /// The node whose turn it is, and since when (ns).
+    turn: Option<(Member, u64)>,
 }
 
 impl Run {
@@ -47,26 +58,40 @@ impl Run {
         })
     }
 
-    /// Records the outcome of a call that began at `began_ns`, from a client that had `member` first in its list.
-    pub(super) fn record_service(&self, member: Member, step: &Step, began_ns: u64, is_ok: bool) {
+    /// Records the answer to a call that began at `began_ns`, from a client that had `member` first in its list.
+    pub(super) fn record_service(
+        &self,
+        member: Member,
+        step: &Step,
+        began_ns: u64,
+        answer: &Answer<()>,
+    ) {
         let state = &mut *self.state();
-        let is_calm_since =
-            |since_ns| !state.impairments.is_any_impaired(&[Recovering, Unsettled], since_ns);
+        let is_calm_since = |since_ns| !state.impairments.is_any_impaired(DISTURBED, since_ns);
         if !is_calm_since(began_ns) {
             return;
         }
-        let role = state.serving.roles.entry(self.system.role_name(member)).or_default();
-        if !is_ok {
+        let key = (self.system.role_name(member), step.is_write);
+        let role = state.serving.roles.entry(key).or_default();
+        let may_abort = matches!(
+            self.system.workload.kind().standard(),
+            Some(Model::ListAppend | Model::RwRegister | Model::Bank | Model::Lock)
+        );
+        match answer {
+            Answer::Ok(()) => {
+                let previous = role.last_success.replace((member, began_ns));
+                role.has_several_servers |=
+                    previous.is_some_and(|(other, at_ns)| other != member && is_calm_since(at_ns));
+                role.servers.insert(member);
+            }
             // Until the first success, the cluster is starting.
-            role.has_refused |= role.last_read.is_some();
-        } else if !step.is_write {
-            let previous = role.last_read.replace((member, began_ns));
-            role.has_several_servers |=
-                previous.is_some_and(|(other, at_ns)| other != member && is_calm_since(at_ns));
+            _ if role.last_success.is_none() => {}
+            Answer::DidNotHappen if may_abort => _ = role.refusers.insert(member),
+            _ => role.has_failed = true,
         }
     }
 
-    /// Adds a read through each intact node to the final operations, or notes why a node goes without.
+    /// Adds operations through each intact node to the final ones, or notes why a node goes without.
     pub(super) fn plan_probes(&self, state: &mut State) {
         if self.plan.members == 1 {
             return;
@@ -89,56 +114,51 @@ impl Run {
                     state.not_checked.insert(UNREACHED);
                 }
             } else if !state.traffic.add_probe(member) {
-                state.not_checked.insert(
-                    "whether every node serves, because all of the model's final operations write",
-                );
+                state
+                    .not_checked
+                    .insert("whether every node serves, because the model has no final operations");
             }
         }
     }
 
-    /// Repeats a read with `member` first in the client's list, until that node serves.
+    /// Makes one attempt at an operation, with `member` first in the client's list.
     pub(super) fn probe(&self, caller: &mut dyn Caller, step: &Step, member: Member) {
-        let (node, client, since_ns) =
-            (Host::Member(member), client_host(FINAL), self.world.now_ns());
-        let has_sent = |from, to| sent_ns(from, to).is_some_and(|at_ns| at_ns >= since_ns);
-        let must_succeed = (self.state().serving.roles.get(self.system.role_name(member)))
-            .is_some_and(|role| role.has_several_servers && !role.has_refused);
-        loop {
+        // The operations for one node share a connection, because that is a consumer, or the owner of a lock.
+        let turn =
+            self.state().serving.turn.filter(|(node, _)| *node == member && caller.is_connected());
+        let (_, since_ns) = turn.unwrap_or_else(|| {
             caller.disconnect(Some(member));
-            let answer = self.read(caller, step);
-            let (has_replied, was_asked) = (has_sent(node, client), has_sent(client, node));
-            let problem = match answer {
-                Answer::Unknown(error) if error == TIMED_OUT => error,
-                _ if !has_replied && !was_asked => {
-                    self.state().not_checked.insert(UNREACHED);
-                    break;
-                }
-                _ if has_replied && !must_succeed => break,
-                Answer::Ok(()) if has_replied => break,
-                Answer::Ok(()) => "it does not reply, and another node answers".to_owned(),
-                Answer::Unknown(error) => quote(&error),
-                Answer::DidNotHappen => "it is rejected".to_owned(),
-            };
-            self.state().serving.problem = Some(problem);
-            caller.sleep(RETRY);
+            (member, self.world.now_ns())
+        });
+        let called =
+            self.open_session(FINAL, caller, step).map(|()| self.call(FINAL, caller, step));
+        let id = called.as_ref().ok().map(|(id, _)| *id);
+        let answer =
+            called.map_or_else(Answer::Unknown, |(id, it)| self.record_answer(FINAL, step, id, it));
+        let (node, client) = (Host::Member(member), client_host(FINAL));
+        let has_sent = |from, to| sent_ns(from, to).is_some_and(|at_ns| at_ns >= since_ns);
+        let (has_replied, was_asked) = (has_sent(node, client), has_sent(client, node));
+        let (state, now_ns) = (&mut *self.state(), self.world.now_ns());
+        let behaviour = state.serving.roles.get(&(self.system.role_name(member), step.is_write));
+        let must_succeed = behaviour.is_some_and(Behaviour::is_uniform);
+        state.serving.turn = has_replied.then_some((member, since_ns));
+        match (answer, id) {
+            (Answer::Unknown(error), _) if error == TIMED_OUT => {
+                state.traffic.repeat(FINAL, error, now_ns);
+            }
+            _ if !has_replied && !was_asked => {
+                state.not_checked.insert(UNREACHED);
+                state.serving.turn = Some((member, since_ns));
+                state.traffic.finish(FINAL, now_ns);
+            }
+            _ if has_replied && !must_succeed => state.traffic.finish(FINAL, now_ns),
+            (Answer::Unknown(error), _) => state.traffic.repeat(FINAL, quote(&error), now_ns),
+            (_, Some(id)) if has_replied => state.traffic.settle(FINAL, id, now_ns),
+            _ => {
+                let complaint = "it does not reply, and another node answers".to_owned();
+                state.traffic.repeat(FINAL, complaint, now_ns);
+            }
         }
-        let mut state = self.state();
-        state.serving.problem = None;
-        state.traffic.end_probe();
         self.world.notify();
-    }
-
-    fn read(&self, caller: &mut dyn Caller, step: &Step) -> Answer<()> {
-        if let Err(error) = self.open_session(FINAL, caller, step) {
-            return Answer::Unknown(error);
-        }
-        let (id, answer) = self.call(FINAL, caller, step);
-        self.record_answer(FINAL, step, id, answer)
-    }
-
-    /// Returns the complaint about a node whose read has not succeeded.
-    pub(super) fn not_serving(&self, state: &State, step: &Step, member: Member) -> String {
-        let problem = state.serving.problem.as_deref().unwrap_or("no reply");
-        format!("{member} does not serve: {}: {problem}; {REMEDY}", self.describe(step))
     }
 }

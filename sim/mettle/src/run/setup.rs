@@ -14,7 +14,7 @@ use crate::schedule::delay;
 use crate::script::Phase;
 
 /// The time that a node without a readiness test gets to start, before the setup calls them (ns).
-const START_NS: u64 = SECOND;
+pub(super) const START_NS: u64 = SECOND;
 
 /// The plan of a run. Its times move to the end of the setup, once that is known.
 pub(super) struct Timetable {

@@ -23,6 +23,7 @@ use super::lanes::{Step, Traffic};
 use super::nodes::NodeState;
 use super::published::Published;
 use super::serving::Serving;
+use super::setup::START_NS;
 use super::sites::Sites;
 use super::triggers::Trap;
 use crate::known;
@@ -65,16 +66,12 @@ pub(crate) struct State {
     pub(crate) escapes: Vec<(Host, String)>,
     /// The names of the nodes' background processes that have exited with an error.
     pub(crate) failed_sidecars: BTreeSet<String>,
-    /// The directories outside the disk in which a node has synced a file.
-    pub(crate) synced_in_memory: BTreeSet<String>,
     /// The hosts that run a script or a readiness test, each with how that has ended.
     pub(super) helpers: BTreeMap<Host, Option<String>>,
     /// The programs that run beside the process of a node, by id, each with how it has ended.
     pub(super) visitors: BTreeMap<usize, Option<ExitStatus>>,
     /// The action that is under way, with the last failure of its undo.
     pub(super) operator: Option<(&'static str, Option<String>)>,
-    /// The actions that were tried, and whether each has ever succeeded.
-    pub(crate) actions: BTreeMap<&'static str, bool>,
     pub(super) mailboxes: BTreeMap<Host, Mailbox>,
     /// The first lines that a system file's checker has printed.
     pub(super) checker_lines: Vec<String>,
@@ -92,6 +89,9 @@ pub(crate) struct State {
     /// What else the run did not check, and why.
     pub(crate) not_checked: BTreeSet<&'static str>,
     pub(super) impairments: Impairments,
+    /// Until when an exit or a join explains a change of leader, and the latest change that nothing explains (ns).
+    pub(super) unsettled_until_ns: u64,
+    pub(super) unexplained_election_ns: Option<u64>,
     pub(crate) service: Service,
     pub(super) pending: Pending,
     /// The exits that are still to be checked, with their indexes in the timeline.
@@ -133,6 +133,17 @@ impl State {
     ) -> bool {
         let found = known::find(rules, plan, self.events(), finding);
         found.map(|it| self.known.push(it)).is_some()
+    }
+
+    /// Returns whether the system has got past its start: its setup has ended, and it has served, met a fault, or
+    /// stayed up.
+    pub(crate) fn has_started(&self) -> bool {
+        self.origin_ns.is_some_and(|origin_ns| {
+            origin_ns > 0
+                || self.service.succeeded > 0
+                || !self.timeline.faults.is_empty()
+                || self.timeline.end_ns > START_NS
+        })
     }
 
     pub(super) fn new(plan: &Plan, system: &System) -> State {

@@ -105,14 +105,13 @@ impl Run {
         if lane == FINAL && !self.system.is_engine() && now_ns < self.plan.duration_ns {
             return Some(traffic.read_back.next().map_or(Next::Sleep(RETRY), Next::Call));
         }
-        let step = traffic.next(lane)?.clone();
+        let step = traffic.next(lane, now_ns, self.plan.duration_ns)?.clone();
         Some(match step.purpose {
-            Purpose::Planned if step.at_ns.max(now_ns) >= self.plan.duration_ns => return None,
             _ if now_ns < step.at_ns => Next::Sleep(Duration::from_nanos(step.at_ns - now_ns)),
             Purpose::Planned if step.is_write && traffic.read_back.holds_back(step.partition) => {
                 Next::Sleep(HOLD)
             }
-            Purpose::Final if !traffic.is_final => Next::Sleep(RETRY),
+            Purpose::Final | Purpose::Probe(_) if !traffic.is_turn_of(lane) => Next::Sleep(RETRY),
             _ => Next::Call(step),
         })
     }
@@ -135,7 +134,7 @@ impl Run {
             let step = match self.next(lane)? {
                 Next::Call(step) => step,
                 Next::Sleep(pause) => {
-                    if lane == FINAL {
+                    if lane == FINAL && !self.state().traffic.is_turn_of(lane) {
                         caller.disconnect(None);
                     }
                     caller.sleep(pause);
@@ -160,8 +159,9 @@ impl Run {
             let pause = if lane == FINAL { RETRY } else { Duration::ZERO };
             let began_ns = self.world.now_ns();
             let (id, answer) = self.call(lane, caller, &step);
-            self.record_service(caller.first(), &step, began_ns, matches!(answer, Answer::Ok(_)));
-            match self.record_answer(lane, &step, id, answer) {
+            let outcome = self.record_answer(lane, &step, id, answer);
+            self.record_service(caller.first(), &step, began_ns, &outcome);
+            match outcome {
                 Answer::Ok(()) if step.is_write => refusals = 0,
                 Answer::Ok(()) => {}
                 Answer::DidNotHappen => {
@@ -187,7 +187,7 @@ impl Run {
         let connected = self.open_session(lane, caller, step);
         let state = &mut *self.state();
         if let Err(error) = connected {
-            state.traffic.last_error = Some(format!("cannot connect: {error}"));
+            state.traffic.complain(lane, format!("cannot connect: {error}"));
             self.call_failed(
                 state,
                 Attempt { lane, step, began_ns, record: None },
@@ -196,7 +196,9 @@ impl Run {
             return false;
         }
         // A node may have restarted meanwhile.
-        !(lane != FINAL && step.is_write && state.traffic.read_back.holds_back(step.partition))
+        !(step.purpose == Purpose::Planned
+            && step.is_write
+            && state.traffic.read_back.holds_back(step.partition))
     }
 
     /// Connects, unless the client is connected.
@@ -274,12 +276,7 @@ impl Run {
             self.check_outcome(state, Attempt { lane, step, began_ns, record: Some(id) }, &outcome);
         }
         if step.purpose == Purpose::Final {
-            if step.is_write
-                && outcome != Answer::Ok(())
-                && self.system.workload.kind().is_built_in()
-            {
-                state.traffic.redraw_final(self.system.workload);
-            }
+            state.traffic.settle(lane, id, now_ns);
             self.world.notify();
         }
         outcome

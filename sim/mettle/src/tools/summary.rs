@@ -16,12 +16,12 @@ use mettle_workloads::Tolerated;
 
 use super::runner::{Plans, Runner};
 use super::{Problem, Test};
-use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
+use crate::rules::{GRACEFUL_STOP, NO_ERROR, NO_HANG, OWN_CHECKS};
 use crate::verdict::{
-    ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, PUBLISHED, RESTARTS, SYNCS,
-    THREAD_SWITCHES, WAIVED,
+    ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, LEADER_CHANGES, PUBLISHED,
+    REQUESTED, RESTARTS, SYNCS, THREAD_SWITCHES, WAIVED,
 };
-use crate::{fault_list, promises, scenario};
+use crate::{fault_list, promises, requested, scenario};
 
 /// Maximum number of sites other than `sometimes!` that are listed as never reached.
 const SHOWN_SITES: usize = 5;
@@ -75,6 +75,12 @@ pub struct Summary {
     /// How the user gets the families of fault that were not drawn. `None` if the plan is not drawn from a list.
     draws_all: Option<&'static str>,
     holds: u64,
+    /// How often the leader has changed, if a role of several nodes has had one.
+    leader_changes: Option<u64>,
+    /// How often each action, leader test and written fault has worked.
+    requested: BTreeMap<String, u64>,
+    /// The calls that no fault would have excused, if the runs have quiet periods for such.
+    steady_calls: Option<u64>,
     /// What the system's weaker promises have allowed.
     allowed: Tolerated,
     planned_faults: u64,
@@ -108,7 +114,12 @@ impl Summary {
         let swarm = scenario.swarm.as_ref().filter(|swarm| swarm.faults.most() > 0);
         let is_system_file = test.system.rules.settings.is_some();
         let draws_all = if is_system_file { "`--faults all`" } else { "`.faults(\"all\")`" };
+        let system = &test.system;
+        let is_waived = [NO_ERROR, NO_HANG].iter().all(|it| system.rules.waived.contains(*it));
+        let has_quiet_periods = swarm.is_some() && system.has_model() && !system.is_engine();
         Ok(Summary {
+            requested: requested::drawn_actions(system).map(|action| (action, 0)).collect(),
+            steady_calls: (has_quiet_periods && !is_waived).then_some(0),
             names_faults: swarm.is_some() || !scenario.faults.is_empty(),
             draws_all: swarm.map(|swarm| {
                 let is_listed = |kind: &str| swarm.only.iter().any(|word| word == kind);
@@ -128,6 +139,22 @@ impl Summary {
         let families = fault_list::families_without(|kind| self.fired.contains_key(kind));
         let draws_all = self.draws_all.filter(|_| !families.is_empty())?;
         Some(format!("not drawn: {} ({draws_all} has them)", families.join(", ")))
+    }
+
+    /// Names what the test asks for or promises, and no run has examined.
+    pub(super) fn not_tested(&self) -> Option<String> {
+        let others = [
+            (self.leader_changes, "a failover, because the leader never changed"),
+            (self.steady_calls, "errors and timeouts, because the cluster never became steady"),
+        ];
+        let others = others.into_iter().filter(|(count, _)| *count == Some(0));
+        let idle = self.never_worked().map(|what| format!("{what}, which never worked"));
+        let all = idle.chain(others.map(|(_, what)| what.to_owned())).collect::<Vec<_>>();
+        (!all.is_empty()).then(|| format!("not tested: {}", all.join("; ")))
+    }
+
+    fn never_worked(&self) -> impl Iterator<Item = &str> {
+        self.requested.iter().filter(|(_, count)| **count == 0).map(|(what, _)| what.as_str())
     }
 
     /// Describes each `sometimes!` and `buggify!` of the program that was true in no run, and each `always!` and
@@ -167,6 +194,15 @@ impl Summary {
         let examined = |name| verdict.examined.get(name).copied().unwrap_or(0);
         self.checks += OWN_CHECKS.into_iter().map(examined).sum::<u64>();
         self.stops += examined(GRACEFUL_STOP);
+        self.steady_calls = self.steady_calls.map(|calls| calls + examined(NO_ERROR));
+        if let Some(changes) = verdict.seen.get(LEADER_CHANGES) {
+            *self.leader_changes.get_or_insert(0) += changes;
+        }
+        for (name, count) in &verdict.seen {
+            if let Some(what) = name.strip_prefix(REQUESTED) {
+                *self.requested.entry(what.to_owned()).or_default() += count;
+            }
+        }
         self.unreached.retain(|site| !verdict.seen.contains_key(&site.to_string()));
         self.published.extend(
             verdict.seen.keys().filter_map(|name| name.strip_prefix(PUBLISHED)).map(str::to_owned),
@@ -205,6 +241,12 @@ impl Summary {
         let calls = self.operations + self.refused + self.unknown;
         if self.names_faults && self.planned_faults == 0 {
             Some("nothing was tested: no run planned a fault, because the named kinds need other nodes or processes".to_owned())
+        } else if self.planned_faults > 0 && self.faults == 0 {
+            Some(format!(
+                "nothing was tested: none of {} fired, because no trigger occurred or no node matched{}",
+                count(self.planned_faults as usize, "planned fault"),
+                self.idle_clause("; ")
+            ))
         } else if self.faults > 0 && self.effective_faults == 0 && !self.has_crashed() {
             let hint = if self.syncs == 0 {
                 format!("; no file under {DATA_DIR} was synced")
@@ -212,17 +254,31 @@ impl Summary {
                 String::new()
             };
             Some(format!(
-                "nothing was tested: {} fired, but none had an effect{hint}",
-                count(self.faults as usize, "fault")
+                "nothing was tested: {} fired, but none had an effect{hint}{}",
+                count(self.faults as usize, "fault"),
+                self.idle_clause("; ")
             ))
         } else if self.operations * CALLS_PER_SUCCESS_MAX < calls {
             let Summary { operations, refused, unknown, .. } = self;
             Some(format!(
                 "too little was tested: only {operations} of {calls} operations succeeded; {refused} were refused, and {unknown} have an unknown outcome"
             ))
+        } else if self.never_worked().next().is_some() {
+            Some(format!("too little was tested{}", self.idle_clause(": ")))
+        } else if self.steady_calls == Some(0) {
+            Some("too little was tested: the cluster never became steady, so a fault or an exit excused every error".to_owned())
         } else {
             None
         }
+    }
+
+    /// Returns a clause that names what has never worked, or nothing.
+    fn idle_clause(&self, separator: &str) -> String {
+        let idle = self.never_worked().collect::<Vec<_>>().join(" and ");
+        if idle.is_empty() {
+            return idle;
+        }
+        format!("{separator}{idle} worked in no run")
     }
 
     /// A crash tests the recovery, even if it loses no data.
@@ -239,12 +295,6 @@ impl Summary {
         }
         if let Some(excess) = self.exposure.excess() {
             return Some(excess);
-        }
-        if self.planned_faults > 0 && self.faults == 0 {
-            return Some(format!(
-                "nothing was tested: none of {} fired, because no trigger occurred or no node matched",
-                count(self.planned_faults as usize, "planned fault")
-            ));
         }
         let test = test?;
         if let Some(unused) =
@@ -288,6 +338,9 @@ impl fmt::Display for Summary {
         let mut counts =
             counts.into_iter().chain(optional.into_iter().filter(|(number, _)| *number > 0));
         counts.try_for_each(|(number, noun)| write!(f, "{}, ", some(number, noun)))?;
+        if let Some(changes) = self.leader_changes {
+            write!(f, "{} of leader, ", some(changes, "change"))?;
+        }
         write!(
             f,
             "{}, {} KiB sent, hash {:016x}",
@@ -295,6 +348,13 @@ impl fmt::Display for Summary {
             self.bytes_sent.div_ceil(1024),
             self.hash as u64
         )?;
+        self.write_remarks(f)
+    }
+}
+
+impl Summary {
+    /// Writes what was not tested, allowed or excused.
+    fn write_remarks(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let idle: Vec<&str> = self
             .fired
             .iter()
@@ -304,9 +364,10 @@ impl fmt::Display for Summary {
         if !idle.is_empty() {
             write!(f, "; never fired: {}", idle.join(", "))?;
         }
-        if let Some(not_drawn) = self.not_drawn() {
-            write!(f, "; {not_drawn}")?;
-        }
+        self.not_tested()
+            .into_iter()
+            .chain(self.not_drawn())
+            .try_for_each(|it| write!(f, "; {it}"))?;
         if self.allowed != Tolerated::default() {
             write!(f, "; allowed: {}", self.allowed)?;
         }

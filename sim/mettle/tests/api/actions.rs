@@ -43,11 +43,10 @@ fn an_action_aims_at_the_leader_and_its_undo_must_succeed() {
 }
 
 #[test]
-fn an_action_that_fails_is_no_violation_but_is_named() {
+fn an_action_that_always_fails_does_not_pass() {
     let sim = cluster().action(Action::new("failover", async |_| Err("no quorum".into())));
     let faults = "{ kind = 'failover', at = '1s' }, { kind = 'kill', at = '1s' }";
-    let summary = short(sim, 3, faults).try_run().unwrap().to_string();
-    assert!(summary.contains("the action `failover`, because it never succeeded"), "{summary}");
+    rejects(short(sim, 3, faults), "the action `failover` worked in no run");
 }
 
 #[test]

@@ -52,15 +52,16 @@ fn each_simulation_of_a_test_has_its_own_captured_values() {
 }
 
 #[test]
-fn slow_final_operations_are_named_as_such() {
-    fails(short(Sim::engine::<Cache>(1), 1, "").keys(100), "converge", &["lower `keys`"]);
+fn the_final_operations_may_take_long_while_they_advance() {
+    let summary = short(Sim::engine::<Cache>(1), 1, "").keys(100).try_run().unwrap();
+    assert!(summary.seconds > 10.0, "{summary}");
 }
 
 #[test]
-fn the_summary_names_a_fault_that_never_fired() {
+fn a_written_fault_that_never_fires_does_not_pass() {
     let faults = "{ kind = 'pause', at = '1s', for = '10ms' }, { kind = 'kill', after = 'probe:sync started' }";
-    let summary = short(Sim::engine::<Cache>(1), 1, faults).try_run().unwrap();
-    assert!(summary.to_string().contains("never fired: kill"), "{summary}");
+    let sim = short(Sim::engine::<Cache>(1), 1, faults);
+    rejects(sim, "`kill` of [[fault]] number 2 worked in no run");
 }
 
 #[test]

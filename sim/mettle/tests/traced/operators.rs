@@ -26,7 +26,7 @@ fn a_line_or_a_command_tells_which_node_leads() {
     }
     let project =
         Project::new("leaderless", "faults = []", &[IDLE, "leader.line = 'never'", PASSES]);
-    project.prints("run s.toml", 0, &["no node passed its `leader` test"]);
+    project.prints("run s.toml", 0, &["not tested: the `leader` test of the role `node`"]);
 }
 
 #[test(needs(PTRACE))]
@@ -55,7 +55,7 @@ fn an_action_on_a_node_is_killed_at_its_limit() {
     let action = shell("[[action]]\nname = 'slow'\nrun = 'on'\nwithin = '100ms'", "exec sleep 9");
     let project =
         Project::new("slow-action", "", &[IDLE, &action, PASSES, "[[fault]]\nkind = 'slow'"]);
-    project.prints("run s.toml", 0, &["the action `slow`, because it never succeeded"]);
+    project.prints("run s.toml", 0, &["not tested: the action `slow`, which never worked"]);
 }
 
 #[test(needs(PTRACE))]

@@ -21,13 +21,18 @@ impl Project {
         Project(directory)
     }
 
-    #[track_caller]
-    pub(crate) fn prints(&self, arguments: &str, code: i32, parts: &[&str]) {
+    /// Runs `mettle`, and returns its exit code and all that it has printed.
+    pub(crate) fn output(&self, arguments: &str) -> (Option<i32>, String) {
         let mut mettle = std::process::Command::new(env!("CARGO_BIN_EXE_mettle"));
         mettle.env("XDG_CACHE_HOME", self.0.join("cache"));
         let output = mettle.args(arguments.split(' ')).current_dir(&self.0).output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        assert_eq!(output.status.code(), Some(code), "{text}");
+        (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    }
+
+    #[track_caller]
+    pub(crate) fn prints(&self, arguments: &str, code: i32, parts: &[&str]) {
+        let (found, text) = self.output(arguments);
+        assert_eq!(found, Some(code), "{text}");
         assert_has(&text, parts);
     }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 use mettle_world::disk::Completion;
 
 use super::file::LEN_MAX;
-use super::mount::{DISK, Node, UPPER};
+use super::mount::{DISK, Node};
 use super::path::Place;
 use crate::kernel::descriptor::{Kind, ObjectId};
 use crate::kernel::{Kernel, Outcome, Sys, errno};
@@ -28,13 +28,12 @@ impl Sys<'_> {
         range: Option<Range<u64>>,
         through: Option<ObjectId>,
     ) -> Outcome {
-        if node.mount == UPPER
-            && !node.file.is_directory()
-            && let Some(path) = self.path_in_root(node)
-        {
-            self.guest.notify(Notice::SyncedInMemory(&path));
-        }
         if node.mount != DISK {
+            if !node.file.is_directory()
+                && let Ok(path) = self.absolute(&Place::Inside(node))
+            {
+                self.guest.notify(Notice::SyncedInMemory(&String::from_utf8_lossy(&path)));
+            }
             return Ok(0);
         }
         let synced = self.volume(DISK, |volume, caller| {

@@ -163,7 +163,8 @@ impl<O: Options> Model for Store<O> {
             .then_some(Op::Scan(first, end))
             .into_iter()
             .chain((0..end.0).map(Key).map(Op::Get));
-        reads.chain([Op::Put(first, value::<O>(draw)), Op::Flush, Op::Get(first)]).collect()
+        let writes = (0..end.0).map(|key| Op::Put(Key(key), value::<O>(draw)));
+        reads.chain(writes).chain([Op::Flush, Op::Get(first)]).collect()
     }
 
     fn record(op: &Op, reply: Option<&Reply>) -> Option<Recorded> {
