@@ -1,12 +1,14 @@
-"""Performs transactions with PyMySQL."""
+"""Performs transactions with PyMySQL. Its argument is the length of a comment in each write."""
 
+import sys
 from typing import Any
 
 import pymysql  # type: ignore[import-untyped]
 from protocol import NoEffect, Request, serve
 
-APPEND = """INSERT INTO lists VALUES ({0}, '{1}')
+APPEND = """INSERT /* {2} */ INTO lists VALUES ({0}, '{1}')
     ON DUPLICATE KEY UPDATE list = CONCAT(list, ' {1}')"""
+COMMENT = "x" * int(sys.argv[1])
 CONFLICTS = (1205, 1213)  # a lock's timeout, and a deadlock
 connection: Any = None
 
@@ -23,7 +25,7 @@ def transact(steps: list[list[Any]]) -> None:
         for step in steps:
             verb, key, value = step
             if verb == "append":
-                run(APPEND.format(key, value))
+                run(APPEND.format(key, value, COMMENT))
             elif row := run(f"SELECT list FROM lists WHERE id = {key}"):
                 step[2] = [int(word) for word in row[0].split()]
     except pymysql.OperationalError as error:
