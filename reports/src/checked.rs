@@ -1,19 +1,20 @@
 //! Summarises what a run checked and what it left out, for the terminal and the page.
 
-use std::collections::BTreeSet;
-
+use mettle_checker::display::count;
 use mettle_checker::service::ANSWERED;
 
-use crate::checks::{FAMILIES, OTHER_FAMILY, family};
+use crate::checks::AVAILABILITY;
 use crate::guarantees::examined;
+use crate::untested;
 use crate::verdict::{HISTORY_SKIPS, Operations, Verdict};
 
 /// The maximum number of gaps that a pass shows at once.
 pub(crate) const GAPS_SHOWN: usize = 4;
 
-/// Returns the rows with which a pass begins, as (label, text).
-pub(crate) fn rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
+/// Returns the rows with which a pass begins, as (label, text). If `verbose`, they name each check without a case.
+pub(crate) fn rows(verdict: &Verdict, verbose: bool) -> Vec<(&'static str, String)> {
     let mut rows = vec![("operations", operations(verdict)), ("checks", checks(verdict))];
+    rows.extend(not_tested(verdict, verbose).map(|text| ("not tested", text)));
     let exempt = verdict.exempt_permille.filter(|_| verdict.examined.contains_key(ANSWERED));
     rows.extend(exempt.filter(|permille| *permille > 0).map(|permille| {
         ("exempt", format!("{} % of the run, from the availability checks", permille.div_ceil(10)))
@@ -52,16 +53,26 @@ fn operations(verdict: &Verdict) -> String {
     )
 }
 
-/// Counts the checks that had cases, and names their families. Those of no family go by the first part of their id.
+/// Counts the checks that had cases, and names their families.
 fn checks(verdict: &Verdict) -> String {
-    let all = examined(verdict);
-    let names = all.iter().filter_map(|it| match family(it.id) {
-        OTHER_FAMILY => it.id.split_once('.').map(|(first, _)| first),
-        family => Some(family),
-    });
-    let mut left: BTreeSet<&str> = names.collect();
-    let mut names: Vec<&str> = FAMILIES.iter().filter_map(|(name, _)| left.take(*name)).collect();
-    names.extend(left);
-    let passed = all.iter().filter(|it| it.found == 0).count();
+    let describe = |family: &str| match verdict.availability_requests() {
+        Some(requests) if family == AVAILABILITY => {
+            format!("{family} (of {})", count(requests as usize, "request"))
+        }
+        _ => family.to_owned(),
+    };
+    let names: Vec<String> = untested::tested_families(verdict).into_iter().map(describe).collect();
+    let passed = examined(verdict).iter().filter(|it| it.found == 0).count();
     format!("{passed} passed{}{}", if names.is_empty() { "" } else { ": " }, names.join(", "))
+}
+
+fn not_tested(verdict: &Verdict, verbose: bool) -> Option<String> {
+    let (promises, checks) = (untested::promises(verdict), untested::checks(verdict));
+    let names = if verbose { format!(": {}", checks.join(", ")) } else { String::new() };
+    let parts = [
+        (!promises.is_empty()).then(|| promises.join(", ")),
+        (!checks.is_empty())
+            .then(|| format!("{} had no case{names}", count(checks.len(), "check"))),
+    ];
+    parts.into_iter().flatten().reduce(|promises, checks| format!("{promises}; {checks}"))
 }

@@ -68,13 +68,14 @@ pub(crate) const FAMILIES: [(&str, &[&str]); 11] = [
     ("leases", &["lease"]),
     ("permissions", &["auth"]),
     ("locks", &["lock"]),
-    ("availability", &["service", "leader", "write", "process"]),
+    (AVAILABILITY, &["service", "leader", "write", "process"]),
     ("raft", &["raft", "peer"]),
     ("storage", &["wal", "state", "disk", "compaction"]),
     ("membership", &["member"]),
-    ("recovery", &["epoch", "operator", "backup", "downgrade"]),
+    ("recovery", &["recovery", "epoch", "operator", "backup", "downgrade"]),
     (OTHER_FAMILY, &[]),
 ];
+pub(crate) const AVAILABILITY: &str = "availability";
 pub(crate) const OTHER_FAMILY: &str = "other";
 
 /// Returns the family of the check with this id.

@@ -28,4 +28,5 @@ pub mod summary;
 pub mod sweep;
 pub mod text;
 pub mod timeline;
+mod untested;
 pub mod verdict;

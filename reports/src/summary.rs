@@ -57,6 +57,10 @@ pub struct Line<'a> {
     notes: &'a [Finding],
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     excuses: BTreeMap<&'a str, u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    availability_requests: Option<u64>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    not_tested: Vec<&'static str>,
 }
 
 impl RunSummary {
@@ -84,6 +88,8 @@ impl RunSummary {
             build: verdict.build.as_ref(),
             notes: &verdict.notes,
             excuses: verdict.excuses(),
+            availability_requests: verdict.availability_requests(),
+            not_tested: crate::untested::promises(verdict),
         }
     }
 }

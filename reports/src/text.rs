@@ -123,7 +123,7 @@ pub fn render(summary: &RunSummary, options: &Options<'_>, screen: &Screen) -> S
         page.row(DISK, disk);
     }
     let Some((first, further)) = verdict.findings.split_first() else {
-        for (name, text) in checked::rows(verdict) {
+        for (name, text) in checked::rows(verdict, verbose) {
             page.row(name, &text);
         }
         page.excused(verdict);

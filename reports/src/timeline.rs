@@ -1,5 +1,6 @@
 //! The events of a run other than client operations, as input for the HTML report.
 
+use mettle_scenarios::fault::is_switch;
 use serde::Serialize;
 
 /// The faults, leader changes and member exits of a run, in simulated time.
@@ -32,7 +33,12 @@ impl Timeline {
     /// Returns when the first fault began (ns).
     #[doc(hidden)]
     pub fn first_fault_ns(&self) -> Option<u64> {
-        self.faults.iter().map(|span| span.start_ns).min()
+        self.faults_without_switches().map(|span| span.start_ns).min()
+    }
+
+    /// Returns the faults and directed tests, without the harness's own switches.
+    pub(crate) fn faults_without_switches(&self) -> impl Iterator<Item = &FaultSpan> {
+        self.faults.iter().filter(|span| !is_switch(&span.name))
     }
 }
 
@@ -43,12 +49,21 @@ pub struct FaultSpan {
     pub id: u32,
     /// The kind of fault, such as `partition`.
     pub name: String,
-    /// The affected members or links, such as `m1`, `m1 | m2 m3` or `m1 -> m2`.
+    /// The target members or link, such as `m1 m2` or `m1 -> m2`.
     pub target: String,
+    /// The sides of a partition, such as `m1 | m2 m3`.
+    pub sides: Option<String>,
     /// Start time (ns).
     pub start_ns: u64,
     /// End time (ns), or `None` if the fault was instantaneous or lasted until the end of the run.
     pub end_ns: Option<u64>,
+}
+
+impl FaultSpan {
+    /// Returns what the fault affects, as verdicts and pages name it.
+    pub fn shown_target(&self) -> &str {
+        self.sides.as_ref().unwrap_or(&self.target)
+    }
 }
 
 /// A member became leader.

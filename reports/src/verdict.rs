@@ -28,6 +28,15 @@ pub const HISTORY_SKIPS: &str = "in the history: ";
 /// The counter in [`Verdict::seen`] behind [`Verdict::checked_operations`].
 pub const CHECKED_OPERATIONS: &str = "checked operations";
 
+/// The counter in [`Verdict::seen`] behind [`Verdict::availability_requests`].
+pub const AVAILABILITY_REQUESTS: &str = "requests checked for availability";
+
+/// The counter in [`Verdict::seen`] of the times that another member became leader.
+pub const LEADER_CHANGES: &str = "leader changes";
+
+/// The [feature](Verdict::features) of a cluster with one member.
+pub(crate) const SINGLE_MEMBER: &str = "single_member";
+
 /// The overall result of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -213,6 +222,11 @@ impl Verdict {
     /// Returns how the disks differed from those of today's Linux, if they did.
     pub fn unusual_disk(&self) -> Option<&str> {
         self.notes.iter().find(|note| note.checker == DISK).map(|note| &*note.reason)
+    }
+
+    /// Returns how many requests of the workload had to be served in time, if the run is one of etcd's API.
+    pub fn availability_requests(&self) -> Option<u64> {
+        self.seen.get(AVAILABILITY_REQUESTS).copied()
     }
 
     /// Returns the notes other than those of [`Verdict::not_checked`].

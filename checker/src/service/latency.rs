@@ -10,15 +10,17 @@ use crate::history::{
 /// The minimum number of calls for a meaningful 90th percentile.
 const MIN_CALLS: u64 = 20;
 
-/// Runs the `service.answered`, `service.latency` and `service.throughput` checks.
-pub(super) fn checks(run: &Run<'_>, windows: &[Window]) -> Vec<ServiceCheck> {
-    let mut answered = ServiceCheck::new(ANSWERED);
+/// Runs the `service.answered`, `service.latency` and `service.throughput` checks. Also returns the ids of the records
+/// that the first has examined.
+pub(super) fn checks(run: &Run<'_>, windows: &[Window]) -> (Vec<ServiceCheck>, Vec<u64>) {
+    let (mut answered, mut examined) = (ServiceCheck::new(ANSWERED), Vec::new());
     let mut latency = ServiceCheck::new(LATENCY);
     let (mut calls, mut quick) = (0, 0);
     let mut slowest: Option<(&Record, u64)> = None;
     for (record, window) in steady(run, windows) {
         if record.outcome != Outcome::Unknown || !run.client_gave_up_early(record) {
             answered.look(unanswered(run, window, record));
+            examined.push(record.id);
         }
         if is_refusal(record) {
             // Rejecting an invalid request counts as a response; other checks decide whether it is justified.
@@ -39,8 +41,8 @@ pub(super) fn checks(run: &Run<'_>, windows: &[Window]) -> Vec<ServiceCheck> {
         latency.look(late(run, window, record, took_ns));
     }
     let mut throughput = ServiceCheck::new(THROUGHPUT);
-    throughput.examined = calls;
-    if calls >= MIN_CALLS && quick * 10 < calls * 9 {
+    throughput.examined = if calls >= MIN_CALLS { calls } else { 0 };
+    if throughput.examined > 0 && quick * 10 < calls * 9 {
         let usual = display::duration(run.settings.usual_ns);
         let reason = format!(
             "only {quick} of {calls} calls in fault-free periods completed within {usual}; at least \
@@ -50,7 +52,7 @@ pub(super) fn checks(run: &Run<'_>, windows: &[Window]) -> Vec<ServiceCheck> {
             slowest.map_or((Vec::new(), 0), |(record, _)| (vec![record.id], record.call_ns));
         throughput.finding = Some(ServiceFinding { reason, evidence, at_ns });
     }
-    vec![answered, latency, throughput]
+    (vec![answered, latency, throughput], examined)
 }
 
 /// Returns the operations on healthy members whose call and latency deadline both fall in one steady window: a period

@@ -27,6 +27,7 @@ mod tests;
 mod windows;
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use crate::history::Record;
 
@@ -183,6 +184,10 @@ pub struct Availability {
     pub checks: Vec<ServiceCheck>,
     /// The fraction of the run outside steady windows, averaged over the members, in permille.
     pub exempt_permille: u32,
+    /// The ids of the records that had to get a response.
+    pub examined_records: Vec<u64>,
+    /// Each member and interval (ns) in which it had to serve, by ascending time.
+    pub steady: Vec<(u64, Range<u64>)>,
 }
 
 /// Runs the availability checks.
@@ -203,7 +208,7 @@ pub fn check_with_voters(
     let leaders = without_obsolete(given.leaders);
     let run = &Run { leaders: &leaders, ..*given };
     let windows = windows::windows(run, voters);
-    let mut checks = latency::checks(run, &windows);
+    let (mut checks, examined_records) = latency::checks(run, &windows);
     checks.push(streams::check(run, &windows));
     checks.push(elections::uncaused(run, &windows, arbiter));
     checks.push(elections::bounded(given, voters));
@@ -212,7 +217,13 @@ pub fn check_with_voters(
     checks.push(staleness::check(run, &windows));
     checks.push(terms::check(run, &windows));
     checks.push(partitioned_reads::check(run, &windows));
-    Availability { checks, exempt_permille: windows::exempt_permille(run, &windows) }
+    let exempt_permille = windows::exempt_permille(run, &windows);
+    Availability {
+        checks,
+        exempt_permille,
+        examined_records,
+        steady: windows::steady(run, &windows),
+    }
 }
 
 /// Drops leaders whose term was already obsolete when they won it. A paused candidate may receive its votes after

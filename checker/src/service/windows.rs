@@ -1,5 +1,7 @@
 //! Splits a run into windows: intervals in which the same quorum is healthy, meaning unaffected by any fault.
 
+use std::ops::Range;
+
 use super::{Exemption, LeaderChange, Run};
 use crate::display;
 
@@ -270,4 +272,14 @@ pub(super) fn exempt_permille(run: &Run<'_>, windows: &[Window]) -> u32 {
     let all = u128::from(run.end_ns) * u128::from(run.members);
     let checked = (1000 * windows.iter().map(steady).sum::<u128>()).checked_div(all);
     1000 - checked.unwrap_or(0) as u32
+}
+
+/// Returns each member and interval in which it must serve.
+pub(super) fn steady(run: &Run<'_>, windows: &[Window]) -> Vec<(u64, Range<u64>)> {
+    let mut all = Vec::new();
+    for window in windows.iter().filter(|it| it.steady_ns(run) < it.to_ns) {
+        let healthy = (1..=run.members).filter(|member| window.has(*member));
+        all.extend(healthy.map(|member| (member, window.steady_ns(run)..window.to_ns)));
+    }
+    all
 }

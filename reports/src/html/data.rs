@@ -18,6 +18,7 @@ use crate::commands::Commands;
 use crate::guarantees::{CheckResult, examined};
 use crate::summary::course;
 use crate::timeline::{FaultSpan, Timeline};
+use crate::untested;
 use crate::verdict::{self, NOT_CHECKED, TimelineEvent, Verdict};
 
 /// The page's data other than the history and the faults. The timeline is flattened into it, so a new timeline field
@@ -36,6 +37,8 @@ struct Run<'a> {
     /// The largest gaps in the checks, and then the others.
     not_checked: Vec<&'a str>,
     also_not_checked: Vec<&'a str>,
+    /// The ids of the checks that had no case.
+    without_cases: Vec<&'a str>,
     /// The ids of the successful operations that were not checked.
     unchecked: Vec<u64>,
     /// How often each excuse was used, as one line.
@@ -76,7 +79,7 @@ pub(super) fn collect<'a>(
         at_ns: finding.at_ns,
         records: &finding.records,
     });
-    let faults = timeline.faults.iter().map(fault);
+    let faults = timeline.faults_without_switches().map(fault);
     let run = run(plan, history, verdict, timeline, commands);
     Page {
         title: plan.title.clone(),
@@ -109,9 +112,14 @@ fn run<'a>(
         probes: verdict.probes.iter().map(|(id, hits)| (probes::name(id), *hits)).collect(),
         courses: courses(verdict, timeline, history),
         ids: verdict.findings.iter().map(|it| (&*it.checker, id(&it.checker))).collect(),
-        checked: if verdict.findings.is_empty() { checked::rows(verdict) } else { Vec::new() },
+        checked: if verdict.findings.is_empty() {
+            checked::rows(verdict, false)
+        } else {
+            Vec::new()
+        },
         not_checked: gaps().take(GAPS_SHOWN).collect(),
         also_not_checked: gaps().skip(GAPS_SHOWN).chain(checked::routine(verdict)).collect(),
+        without_cases: untested::checks(verdict),
         unchecked: omissions.flat_map(|note| note.records.iter().copied()).collect(),
         excused: verdict.excused(),
         notes: verdict
@@ -150,7 +158,7 @@ fn fault(span: &FaultSpan) -> Fault<'_> {
             Some(table::ProcessState::Frozen) => Meanwhile::Frozen,
             Some(table::ProcessState::Down) => Meanwhile::Down,
         },
-        target: &span.target,
+        target: span.shown_target(),
         start: span.start_ns,
         end: span.end_ns,
     }

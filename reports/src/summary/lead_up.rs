@@ -56,7 +56,7 @@ pub fn course(finding: &Finding, timeline: &Timeline, records: &[Record]) -> Vec
         picked.moment.record = Some(record.id);
         picked
     }));
-    all.extend(timeline.faults.iter().map(|span| {
+    all.extend(timeline.faults_without_switches().map(|span| {
         candidate(Kind::Fault, span.start_ns, span.end_ns.unwrap_or(span.start_ns), fault(span))
     }));
     all.extend(timeline.leaders.iter().map(|leader| {
@@ -98,7 +98,7 @@ fn fault(span: &FaultSpan) -> String {
     if DirectedTest::with_id(span.id).is_some() {
         return format!("directed test {}{until}", span.name);
     }
-    format!("{name} {}{until}", span.target)
+    format!("{name} {}{until}", span.shown_target())
 }
 
 /// Formats an operation, such as `#31 c3 at m2: get /a → revision 26: /a=v1 @20`.
@@ -124,7 +124,14 @@ mod tests {
 
     fn fault(name: &str, from_ms: u64, to_ms: Option<u64>) -> FaultSpan {
         let (start_ns, end_ns) = (from_ms * MS, to_ms.map(|end| end * MS));
-        FaultSpan { id: 1, name: name.to_owned(), target: "m1".to_owned(), start_ns, end_ns }
+        FaultSpan {
+            id: 1,
+            name: name.to_owned(),
+            target: "m1".to_owned(),
+            sides: None,
+            start_ns,
+            end_ns,
+        }
     }
 
     fn leads(at_ms: u64, term: u64) -> Leadership {

@@ -7,8 +7,9 @@ use mettle_checker::display::count;
 use mettle_scenarios::{checks, fault};
 use serde::{Deserialize, Serialize};
 
-use super::dimensions::{self, ANY, FEATURES, RUNS, SINGLE_MEMBER};
-use crate::verdict::{HISTORY_SKIPS, Operations, Verdict};
+use super::dimensions::{self, ANY, FEATURES, RUNS};
+use crate::checks::{AVAILABILITY, OTHER_FAMILY};
+use crate::verdict::{HISTORY_SKIPS, Operations, SINGLE_MEMBER, Verdict};
 
 /// The number of gaps that the terminal names.
 const GAPS_SHOWN: usize = 4;
@@ -79,6 +80,9 @@ impl Coverage {
                 CheckTotals { runs, runs_with_several_members: runs * several, cases },
             );
             *columns.entry(crate::checks::family(id)).or_default() += cases;
+        }
+        if verdict.availability_requests() == Some(0) {
+            columns.remove(AVAILABILITY);
         }
         let fired =
             verdict.faults.iter().filter(|it| it.fired > 0).filter_map(|it| fault::named(&it.name));
@@ -203,6 +207,12 @@ impl Coverage {
             }
         }
         gaps.into_iter().map(describe).collect()
+    }
+
+    /// Returns the families of checks that no run has tested.
+    pub fn untested_families(&self) -> Vec<&'static str> {
+        let families = crate::checks::FAMILIES.iter().map(|(name, _)| *name);
+        families.filter(|it| *it != OTHER_FAMILY && self.cell([ANY, ANY, it]) == 0).collect()
     }
 
     /// Returns lines for the terminal: how many runs were not fully checked, the excuses, and the first gaps.

@@ -2,11 +2,12 @@
 
 use mettle_scenarios::fault::{FAMILIES, Family};
 
+use crate::verdict::SINGLE_MEMBER;
+
 /// Stands for any feature or fault.
 pub(super) const ANY: &str = "any";
 /// Stands in place of a check family, in a cell that counts runs.
 pub(super) const RUNS: &str = "runs";
-pub(super) const SINGLE_MEMBER: &str = "single_member";
 
 /// The features that a sweep of the swarm should reach.
 pub(super) const FEATURES: [&str; 10] = [

@@ -5,7 +5,9 @@ use expect_test::expect;
 
 use super::{Options, Palette, Screen, one_line, page, page_with_server, render};
 use crate::fixture::{broken, history, passed};
-use crate::verdict::{CHECKED_OPERATIONS, Finding, HISTORY_SKIPS, Status};
+use crate::verdict::{
+    AVAILABILITY_REQUESTS, CHECKED_OPERATIONS, Finding, HISTORY_SKIPS, LEADER_CHANGES, Status,
+};
 
 const PLAIN: Screen = Screen { palette: Palette::plain(), width: 80 };
 
@@ -55,6 +57,28 @@ fn a_pass_leads_with_what_was_checked() {
     .assert_eq(brief.split_once("  faults    ").unwrap().0);
     let all = render(&summary, &Options { verbose: true, ..Options::default() }, &PLAIN);
     assert!(all.contains("not checked e\n  not checked in the history: headers (1)\n"), "{all}");
+}
+
+#[test]
+fn a_promise_without_a_case_is_not_tested() {
+    let rows = |requests, leader_changes, verbose| {
+        let mut summary = passed();
+        let verdict = &mut summary.verdict;
+        let cases = [("linearizability", 820), ("service.answered", 10), ("lease", 0)];
+        verdict.examined = cases.map(|(name, cases)| (name.to_owned(), cases)).into();
+        let seen = [(AVAILABILITY_REQUESTS, requests), (LEADER_CHANGES, leader_changes)];
+        verdict.seen.extend(seen.map(|(name, count)| (name.to_owned(), count)));
+        let text = render(&summary, &Options { verbose, ..Options::default() }, &PLAIN);
+        text.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let idle = rows(0, 0, false);
+    assert!(idle.contains("2 passed: keys not tested watches, leases, "), "{idle}");
+    assert!(idle.contains(" availability, ") && idle.contains(", a change of leader; "), "{idle}");
+    let busy = rows(7, 1, true);
+    assert!(busy.contains("2 passed: keys, availability (of 7 requests) not tested"), "{busy}");
+    assert!(!busy.contains(" availability, ") && !busy.contains("change of leader"), "{busy}");
+    let (_, ids) = busy.split_once("had no case: ").unwrap();
+    assert!(ids.contains(" lease, ") && !ids.contains("linearizability"), "{ids}");
 }
 
 #[test]

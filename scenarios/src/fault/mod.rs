@@ -37,6 +37,7 @@ pub use image::ImageFault;
 pub use kind::{Family, Kind, ProcessState, Targets};
 pub use link::{Between, LinkFault};
 pub use maintenance::{ClusterFlags, Maintenance};
+pub use mettle_kinds::released::is_switch;
 pub use mettle_kinds::{FaultImpact, Group, UnknownGroup};
 pub(crate) use named_action::NamedAction;
 pub use network::{NetworkFault, Reset};

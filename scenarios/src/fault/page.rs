@@ -18,7 +18,7 @@ Every fault needs a `kind`, and accepts these keys:
 
 | key | meaning |
 |---|---|
-| `target` | The affected members: a group, two groups as `[\"struck\", \"leader\"]`, or a one-way link as `{ from = \"leader\", to = \"follower\" }`. |
+| `target` | The affected members: a group, the members of two groups together as `[\"struck\", \"leader\"]`, or a link as `{ from = \"leader\", to = \"follower\" }`. So a `partition` of `[\"m1\", \"m2\"]` cuts both from the rest, and one of `{ from = \"m1\", to = \"m2\" }` cuts them from each other. |
 | `at` | The start time, or a range of times, from the start of the run. With `after`, the time at which the fault starts to wait. Default: a random time during the traffic, or 0 with `after`. |
 | `after`, `delay` | The trigger that the fault waits for, and the delay between the trigger and the fault. |
 | `nth` | Which occurrence of the trigger the fault waits for: a number, range or list. Default: 1. |

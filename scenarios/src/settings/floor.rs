@@ -15,7 +15,7 @@ use crate::time::Draw;
 pub struct Floor {
     /// The minimum number of successful operations.
     pub ok_operations: u64,
-    /// The minimum number of faults that fire.
+    /// The minimum number of the plan's `faults` that fire, including any [switches](crate::fault::is_switch).
     pub faults_fired: u64,
     /// The minimum number of delivered watch events.
     pub watch_events: u64,

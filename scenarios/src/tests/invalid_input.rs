@@ -158,6 +158,10 @@ fn settings_that_no_run_could_pass_are_reported() {
             ("[cluster]\n[traffic]\nduration = '0s'", "`duration` is zero"),
             ("[cluster]\n[traffic]\nduration = '2 days'", "unknown unit `days`"),
             (
+                "[cluster]\nmembers = 2\n[[fault]]\nkind = 'partition'\ntarget = ['m1', 'm2']",
+                "warning: this fault separates m1 and m2 from the other members, but there are none",
+            ),
+            (
                 "[cluster]\n[floor]\nfaults_fired = 1",
                 "warning: `faults_fired` is 1, but at most 0 faults can fire",
             ),

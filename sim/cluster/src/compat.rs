@@ -30,7 +30,7 @@ impl RunContext {
 impl FaultLedger {
     /// Records that a fault fires, and opens its exemptions.
     pub fn fired(&self, planned: &PlannedFault, resolved: &ResolvedTarget, now_ns: u64) -> Span {
-        self.begin(&planned.into(), resolved, now_ns)
+        self.begin(&planned.into(), resolved, None, now_ns)
     }
 
     /// Returns the counters of each planned fault. `started` returns whether a member has read its disk since a time.

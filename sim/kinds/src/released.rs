@@ -214,6 +214,12 @@ pub fn shapes_the_end(name: &str) -> bool {
     [EPILOGUE.name, EARLY_END.name].contains(&name)
 }
 
+/// Returns whether an action is a switch of the harness, which adds or omits tests or traffic. It counts as no fault.
+pub fn is_switch(name: &str) -> bool {
+    let others = [&RECOVERY_DRILL, &RAFT_CORE, &HOLD_THREADS, &crate::kubernetes::KUBERNETES];
+    shapes_the_end(name) || others.iter().any(|it| it.name == name)
+}
+
 /// `neighbour_adds`.
 pub static NEIGHBOUR_ADDS: Declaration = Declaration {
     name: "neighbour_adds",

@@ -120,9 +120,9 @@ impl Entries {
         let start = Moment { at_ns: 0, order: 0 };
         entries.extend(initial_state(workload).map(|state| (start, nemesis(INITIAL_STATE, state))));
         entries.extend(losses.iter().map(|loss| (*loss, nemesis("crash", Value::Null))));
-        for FaultSpan { name, target, start_ns, end_ns, .. } in faults {
+        for span @ FaultSpan { name, start_ns, end_ns, .. } in faults {
             for (verb, at_ns) in [("start", Some(*start_ns)), ("stop", *end_ns)] {
-                let entry = nemesis(&format!("{verb}-{name}"), json!(target));
+                let entry = nemesis(&format!("{verb}-{name}"), json!(span.shown_target()));
                 entries.extend(at_ns.map(|at_ns| (Moment { at_ns, order: 0 }, entry)));
             }
         }

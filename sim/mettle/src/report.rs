@@ -60,6 +60,9 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
     export(&ended.state, &output)?;
     let still = ended.state.still.take().map(|still| still.describe(&ended.log)).transpose()?;
     let (mut verdict, rows, checked) = judge(job, system, &mut ended, &trace);
+    if let Some(problem) = ended.state.misplaced_data(verdict.findings.first()) {
+        return Err(no_verdict(problem, &ended.log, job, &output));
+    }
     verdict.notes.extend(output.note);
     let lines = trace.take_lines();
     let events = output.around_ns.map(|at_ns| around(&lines, at_ns)).unwrap_or_default();
@@ -103,6 +106,7 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         still,
         real_time: Duration::ZERO,
         origin_ns,
+        has_started: ended.state.has_started(),
     };
     if let Some((directory, program)) = &output.report {
         let report = Report { directory, program, job, system, judged: &judged, checked: &checked };
@@ -166,38 +170,42 @@ fn report_crash(verdict: &Verdict, state: &State, directory: &Path) -> Vec<Strin
     )
 }
 
-/// Fails if a run has left the simulation or has used it wrongly, and then writes its log.
+/// Fails if a run has left the simulation or has used it wrongly.
 fn require_verdict(
     ended: Result<Ended, Escape>,
     job: &Job,
     output: &Output,
 ) -> Result<Ended, String> {
-    let (problem, log) = match ended {
-        Err(escape) => (escape.to_string(), mettle_libc::take_log()),
-        Ok(mut ended) => match escapes(&ended.state, job).or(ended.state.misuse.take()) {
-            Some(problem) => (problem, ended.log),
-            None => return Ok(ended),
-        },
+    let mut ended = ended
+        .map_err(|escape| no_verdict(escape.to_string(), &mettle_libc::take_log(), job, output))?;
+    let Some(problem) = escapes(&ended.state, job).or(ended.state.misuse.take()) else {
+        return Ok(ended);
     };
+    let quoted = ended.state.quoted.map(|host| last_output(&ended.log, host)).unwrap_or_default();
+    Err(no_verdict([vec![problem], quoted].concat().join("\n  "), &ended.log, job, output))
+}
+
+/// Writes the log of a run without a verdict, and returns the problem with its path.
+fn no_verdict(problem: String, log: &[LogLine], job: &Job, output: &Output) -> String {
     let Some(directory) = output.report.as_ref().map(|it| &it.0).or(output.error_report.as_ref())
     else {
-        return Err(problem);
+        return problem;
     };
     if file_policy::correction().is_some() {
-        return Err(problem);
+        return problem;
     }
     // An earlier report would pass for that of this run.
     mettle_output::remove(&directory.join("verdict.json"), FileKind::Verdict);
     mettle_output::remove(&directory.join("index.html"), FileKind::Page);
     let problem = if job.rules.settings.is_some() { with_keys(&problem) } else { problem };
-    let files = [("error.txt", format!("{problem}\n")), ("log.txt", log_text(&log))];
+    let files = [("error.txt", format!("{problem}\n")), ("log.txt", log_text(log))];
     let written = begin(directory, &job.plan).and_then(|()| {
         files.iter().try_for_each(|(name, text)| std::fs::write(directory.join(name), text))
     });
-    Err(match written {
+    match written {
         Ok(()) => format!("{problem}\n  log      {}", directory.join("log.txt").display()),
         Err(error) => format!("{problem}\n  cannot write {}: {error}", directory.display()),
-    })
+    }
 }
 
 /// Writes the first file of a report, by which the others are known to be Mettle's.

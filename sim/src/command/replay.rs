@@ -65,7 +65,7 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
         let has_log = window.only.is_empty() || window.only.contains(&Topic::Log);
         job.log = job.log.or_else(|| has_log.then(|| LOG.to_owned()));
     }
-    let RunEnd { verdict, cost } = parent::run(&job);
+    let RunEnd { verdict, cost, .. } = parent::run(&job);
     let verdict = match verdict {
         Err(HarnessError::Stopped { page }) => {
             console.text(page.trim_end());

@@ -83,6 +83,8 @@ impl RunJob {
 pub(crate) struct RunEnd {
     /// The verdict, or the harness error that prevented one.
     pub(crate) verdict: Result<Verdict, HarnessError>,
+    /// The ids of the faults that worked.
+    pub(crate) worked: Vec<u32>,
     /// Resource usage of the child.
     pub(crate) cost: Cost,
 }
@@ -91,7 +93,8 @@ pub(crate) struct RunEnd {
 pub(crate) fn run(job: &RunJob) -> RunEnd {
     let (judged, cost) = run_judged(job);
     let judged = judged.and_then(Judged::reported);
-    RunEnd { verdict: judged.map(|judged| judged.verdict), cost }
+    let worked = judged.as_ref().map(|judged| judged.worked.clone()).unwrap_or_default();
+    RunEnd { verdict: judged.map(|judged| judged.verdict), worked, cost }
 }
 
 /// Like [`run`], but returns the child's full result, which includes when and where each fault fired.

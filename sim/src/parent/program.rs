@@ -66,7 +66,7 @@ impl Program {
         let mut command = Command::new(path);
         if let Some(test) = self.test {
             let (path, test, directory) = (path.into(), test.into(), ".".into());
-            command = program::Program { path, test, directory }.command(arguments);
+            command = program::Program { path, test, directory, location: None }.command(arguments);
         } else {
             command.args(arguments);
         }

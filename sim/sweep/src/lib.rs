@@ -34,7 +34,7 @@ pub use diff::first_difference;
 pub use interrupt::Interrupt;
 pub use limits::{Limit, Limits};
 pub use plan_size::PlanSize;
-pub use record::{Cause, FileHashes, Outcome, RunRecord};
+pub use record::{Cause, FileHashes, Outcome, RunRecord, WrittenFaults};
 pub use requests::Requests;
 pub use sample_rate::SampleRate;
 pub use seeds::Seeds;

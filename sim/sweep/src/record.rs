@@ -47,6 +47,18 @@ pub struct RunRecord {
     /// The files that its programs have read, if the sweep has a checkpoint. That lists each only once.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub files: FileHashes,
+    /// What became of the faults that the scenario's file writes, if it has any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub written: Option<WrittenFaults>,
+}
+
+/// The steps of a scenario's `[[fault]]` tables.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrittenFaults {
+    /// Whether each has worked, by its description.
+    pub worked: BTreeMap<String, bool>,
+    /// Whether a portfolio chose the scenario, and not the user.
+    pub is_portfolio: bool,
 }
 
 /// What two failures share if they probably have one cause.
@@ -85,6 +97,7 @@ impl RunRecord {
             cause: None,
             crash_point: None,
             others: Vec::new(),
+            written: None,
             files: FileHashes::new(),
         }
     }

@@ -3,7 +3,7 @@ const RUN = JSON.parse(document.getElementById("run").textContent);
 /** Data about a simulator run. The defaults apply to a standalone history. */
 const run = { leaders: [], roles: [], progress: [], courses: {}, stops: [], probes: {}, traffic_end_ns: null, log: "",
   messages: { sent: [], words: [], whole: [] }, guarantees: [], commands: {}, annotations: [], ids: {}, notes: [], not_checked: [],
-  checked: [], also_not_checked: [], unchecked: [], proxy: false, is_jepsen: false, is_own_model: false, excerpt: [], ...RUN.run };
+  checked: [], also_not_checked: [], without_cases: [], unchecked: [], proxy: false, is_jepsen: false, is_own_model: false, excerpt: [], ...RUN.run };
 /** Results that the `why` and `shrink` commands added to the page later. */
 const [WHY, SHRUNK] = ["why", "shrunk"].map((id) => JSON.parse(document.getElementById(id).textContent));
 for (const result of [WHY, SHRUNK]) if (result) result.checker = run.ids[result.checker] ?? result.checker;

@@ -52,4 +52,5 @@ function showGuarantees(panel) {
   panel.append(make("table", { className: "guarantees" },
     make("thead", {}, make("tr", {}, ...["", "check", "description", "cases checked"].map((head) => make("th", { textContent: head })))),
     make("tbody", {}, ...run.guarantees.map(line))));
+  if (run.without_cases.length) panel.append(make("p", { textContent: `Not tested, for lack of a case: ${run.without_cases.join(", ")}` }));
 }

@@ -64,7 +64,7 @@ pub(super) fn target(
         let complaint = section.complain("kind", problem);
         return Err(complaint.remedy("raise `members` in [cluster]").into());
     }
-    if let Some((problem, remedy)) = shape(rule, targets) {
+    if let Some((problem, remedy)) = shape(rule, targets).or_else(|| no_rest(rule, members)) {
         // An unsupported link target is an error. The other cases only make the fault a no-op, so they are warnings.
         let is_meaningless = matches!(rule.target, Target::Link(_))
             && (!targets.takes_links || rule.fault.reaches_clients());
@@ -173,6 +173,18 @@ pub(super) fn shape(rule: &FaultRule, targets: Targets) -> Option<(String, &'sta
         }
         _ => None,
     }
+}
+
+/// Returns a problem and a remedy if two named members are the whole cluster, so that nothing is cut.
+fn no_rest(rule: &FaultRule, members: u32) -> Option<(String, &'static str)> {
+    let Target::Both([first, second]) = rule.target else { return None };
+    let is_all = members == 2 && is_single(first) && is_single(second);
+    (is_all && rule.fault.kind().targets.against_rest).then(|| {
+        (
+            format!("this fault separates {first} and {second} from the other members, but there are none"),
+            "to separate them from each other, target one of them",
+        )
+    })
 }
 
 /// Reports a fault that lasts longer than the traffic, or that is too short to have an effect.

@@ -18,6 +18,7 @@ use mettle_observe::model::{Impairment, Machine, Model};
 use mettle_observe::observer::Observer;
 use mettle_observe::wait::RunEvent;
 use mettle_plans::fault_budget::FaultBudget;
+use mettle_plans::inject::cut;
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_platform::BoxFuture;
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
@@ -322,7 +323,10 @@ impl RunContext {
     /// Records that an action starts, and fires the triggers that wait for it.
     pub(crate) fn action_begins(&self, planned: &PlannedAction, resolved: &ResolvedTarget) -> Span {
         let (id, name) = (planned.id, planned.action.name());
-        let target = target_name(planned, resolved);
+        let (members, streams) = (self.spec.members, self.environment.streams);
+        let of_members = planned.action.fault().filter(|_| planned.target.client().is_none());
+        let sides = of_members.and_then(|fault| cut::sides(fault, id, resolved, members, streams));
+        let target = sides.clone().unwrap_or_else(|| target_name(planned, resolved));
         self.note(Kind::Fault, format_args!("{id} {name} begins: {target}"));
         #[cfg(madsim)]
         {
@@ -330,7 +334,7 @@ impl RunContext {
             let members = [&self.cluster.running()[..], &resolved.group].concat();
             self.ledger.count_pairs(name, &self.observer.states_of(&members), self.now_ns());
         }
-        let span = self.ledger.begin(planned, resolved, self.now_ns());
+        let span = self.ledger.begin(planned, resolved, sides, self.now_ns());
         self.observer.happened(&RunEvent::Began(id));
         self.observer.happened(&RunEvent::Rare);
         if let Some(name) = &planned.name {

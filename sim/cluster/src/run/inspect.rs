@@ -64,7 +64,7 @@ pub(super) fn look_around(run: &RunContext) -> StateDump {
 }
 
 fn held(span: &FaultSpan) -> String {
-    format!("{} {} since {}", span.name, span.target, display::time(span.start_ns))
+    format!("{} {} since {}", span.name, span.shown_target(), display::time(span.start_ns))
 }
 
 fn of_member(run: &RunContext, standings: &StatusTracker, member: Member) -> MemberDump {

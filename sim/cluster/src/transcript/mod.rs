@@ -160,7 +160,14 @@ impl Writer {
         self.end();
         let start_ns = (self.now_ns)();
         self.trace.tell(start_ns, None, trace::Topic::Fault, format_args!("{kind}: {name} begins"));
-        let part = FaultSpan { id, name: kind.to_owned(), target: name, start_ns, end_ns: None };
+        let part = FaultSpan {
+            id,
+            name: kind.to_owned(),
+            target: name,
+            sides: None,
+            start_ns,
+            end_ns: None,
+        };
         self.transcript.state().parts.push(part);
     }
 

@@ -133,7 +133,7 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
     let arbiter = model.machines(|it| it.role == Role::Arbiter).pop().map(u64::from);
     let numbered = |(at_ns, voters): (u64, Vec<Member>)| (at_ns, numbers(&voters));
     let voters: Vec<_> = model.possible_voters().into_iter().map(numbered).collect();
-    let mut sum = Availability { checks: Vec::new(), exempt_permille: 1000 };
+    let mut sum = Availability { exempt_permille: 1000, ..Availability::default() };
     for epoch in model.epochs() {
         let time = epoch.began_ns..epoch.ended_ns.unwrap_or(whole.end_ns);
         let before = (time.start > 0)
@@ -161,6 +161,8 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
         let checked = u64::from(1000 - part.exempt_permille) * time.end / whole.end_ns.max(1);
         sum.exempt_permille = sum.exempt_permille.saturating_sub(checked as u32);
         sum.checks = part.checks;
+        sum.examined_records.extend(part.examined_records);
+        sum.steady.extend(part.steady);
     }
     sum
 }

@@ -4,12 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use mettle_checker::display::time;
-use mettle_checker::history::{Outcome, Record};
+use mettle_checker::history::{Outcome, Record, Request};
+use mettle_checker::service::Availability;
 use mettle_excuses::{Excuse, Failure, table};
 use mettle_observe::model::{Impairment, Model};
 use mettle_plans::planner::{failed_syncs, rule_of, step_of, unmet_need};
 use mettle_reports::timeline::Topic;
-use mettle_reports::verdict::{DISK, HISTORY_SKIPS, NOT_CHECKED, Status, Verdict};
+use mettle_reports::verdict::{
+    AVAILABILITY_REQUESTS, DISK, HISTORY_SKIPS, LEADER_CHANGES, NOT_CHECKED, Status, Verdict,
+};
+use mettle_scenarios::fault::{Fault, ProcessFault};
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::tape::Step;
 use mettle_world::member::Member;
@@ -66,6 +70,21 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
         unrun.extend(skipped_tests(run));
     }
     unrun
+}
+
+/// Returns the ids of the actions that had an effect. To stop a process is enough, even if it loses and misses nothing.
+pub(crate) fn worked(Finished { spec, outcome, .. }: Finished<'_>) -> Vec<u32> {
+    use ProcessFault::{Kill, Pause, PowerLoss, PowerLossMany, Stop, Suspend};
+    let worked = spec.actions.iter().zip(&outcome.faults).filter(|(planned, count)| {
+        let only_stops = matches!(
+            planned.action.fault(),
+            Some(Fault::Process(
+                Kill | Stop | Pause | Suspend | PowerLoss { .. } | PowerLossMany { .. }
+            ))
+        );
+        count.effect > 0 || count.fired > 0 && only_stops
+    });
+    worked.map(|(planned, _)| planned.id).collect()
 }
 
 fn skipped_tests(run: Finished<'_>) -> impl Iterator<Item = String> {
@@ -203,6 +222,40 @@ fn unusual_disk(Finished { spec, outcome, target, .. }: Finished<'_>) -> Option<
     let counts = || spec.actions.iter().zip(&outcome.faults);
     let had_effect = |id| counts().any(|(planned, count)| planned.id == id && count.effect > 0);
     failed_syncs::unlike_linux(spec.plan(), had_effect).filter(|_| !target.is_mettled())
+}
+
+/// Counts the workload's requests that were checked for availability, and the changes of leader. Marks on the page when
+/// a member did not have to serve.
+pub(super) fn describe_availability(
+    run: Finished<'_>,
+    checked: &Availability,
+    verdict: &mut Verdict,
+) {
+    let Finished { spec, outcome, history, ledger, .. } = run;
+    // The simulator itself compacts, and sends every request after the traffic.
+    let is_of_workload =
+        |it: &&Record| it.call_ns < spec.duration_ns && !matches!(it.request, Request::Compact(_));
+    let ids: BTreeSet<&u64> = checked.examined_records.iter().collect();
+    let requests = history.records.iter().filter(is_of_workload).filter(|it| ids.contains(&it.id));
+    verdict.seen.insert(AVAILABILITY_REQUESTS.to_owned(), requests.count() as u64);
+    if run.context.is_none() {
+        return;
+    }
+    let leaders = outcome.timeline.leaders.windows(2);
+    let changes = leaders.filter(|pair| pair[0].member != pair[1].member).count();
+    verdict.seen.insert(LEADER_CHANGES.to_owned(), changes as u64);
+    let end_ns = outcome.timeline.end_ns;
+    for member in Member::all(spec.members) {
+        let steady = checked.steady.iter().filter(|(number, _)| *number == u64::from(member));
+        let mut from_ns = 0;
+        for time in steady.map(|(_, time)| time.clone()).chain(std::iter::once(end_ns..end_ns)) {
+            if from_ns < time.start {
+                let text = "not in a quorum that has had time to recover".to_owned();
+                ledger.model().annotate(Topic::Exempt, Some(member), from_ns..time.start, text);
+            }
+            from_ns = time.end;
+        }
+    }
 }
 
 /// Lists the successful operations that belong to no epoch, as the records of the note that counts them.

@@ -268,9 +268,11 @@ fn floor(
     judgement: &Report,
     faults: &[FaultCount],
 ) -> Vec<String> {
+    let fired = |faults: &[FaultCount]| faults.iter().map(|fault| fault.fired).sum::<u64>();
+    let switches = fired(&outcome.faults) - fired(faults);
     let mut counts = vec![
         ("successful operations checked", judgement.figures.ok, spec.floor.ok_operations),
-        ("faults fired", faults.iter().map(|fault| fault.fired).sum(), spec.floor.faults_fired),
+        ("faults fired", fired(faults), spec.floor.faults_fired.saturating_sub(switches)),
         ("watch events delivered", judgement.figures.events, spec.floor.watch_events),
     ];
     let written = [Floor::WRITTEN_FAULTS, Floor::NAMED_TESTS, Floor::WRITTEN_OPERATIONS];

@@ -20,6 +20,7 @@ use mettle_scenarios::checks;
 use mettle_spec::RunSpec;
 use mettle_sweep::known::Known;
 
+pub(crate) use self::coverage::worked;
 use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
 use crate::excuse::{Versions, alarm_periods};
@@ -91,7 +92,8 @@ pub(crate) fn check(
     let availability =
         context.map(|_| availability::service_of(spec, target, outcome, history, ledger.model()));
     let exempt_permille = availability.as_ref().map(|it| it.exempt_permille);
-    let service = availability.map(|it| it.checks).unwrap_or_default();
+    let availability = availability.unwrap_or_default();
+    let service = &availability.checks;
     let (scope, system) = (target.scope(), target.name(ledger.model()));
     let is_broken = outcome.violations.iter().any(|it| scope.counts(&checks::long_name(it.rule)))
         || service.iter().any(|it| it.finding.is_some() && scope.counts(it.name));
@@ -108,7 +110,7 @@ pub(crate) fn check(
     coverage::note_skipped(run, &examined.skipped);
     let judged = findings::CheckResults {
         judgement: &examined.report,
-        service: &service,
+        service,
         exempt_permille,
         records: &history.records,
         tells_facts: !outcome.is_from_outside && target.log_reader().is_some(),
@@ -128,6 +130,7 @@ pub(crate) fn check(
     }
     verdict.sim_seconds = end_ns(run) as f64 / 1e9;
     coverage::describe(run, &mut verdict);
+    coverage::describe_availability(run, &availability, &mut verdict);
     coverage::list_unchecked(run, &mut verdict);
     Ok((verdict, examined.report.placed))
 }

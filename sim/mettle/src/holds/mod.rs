@@ -155,7 +155,7 @@ pub(crate) fn strikes(begun: &[Held]) -> Vec<FaultActivation> {
         .iter()
         .map(|held| {
             let (id, target) = strike(held);
-            FaultActivation { id, target, start_ns: held.start_ns }
+            FaultActivation { id, target, sides: None, start_ns: held.start_ns }
         })
         .collect();
     strikes.dedup_by_key(|strike| strike.id);

@@ -190,12 +190,16 @@ impl inject::Run for Run {
 
     fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> usize {
         let (id, name, start_ns) = (planned.id, name_of(&self.system, planned), self.now_ns());
-        self.world.trace.record(
+        let span = FaultSpan {
+            id,
+            name: name.to_owned(),
+            target: resolved.to_string(),
+            sides: cut::sides(&planned.fault, id, resolved, self.plan.members, self.world.streams),
             start_ns,
-            None,
-            Kind::Fault,
-            format_args!("{id} {name} begins: {resolved}"),
-        );
+            end_ns: None,
+        };
+        let line = format_args!("{id} {name} begins: {}", span.shown_target());
+        self.world.trace.record(start_ns, None, Kind::Fault, line);
         let mut state = self.state();
         self.impair(&mut state, planned, &resolved.group);
         state.affected.insert(id, resolved.group.clone());
@@ -203,13 +207,6 @@ impl inject::Run for Run {
             |trigger| matches!(trigger, Trigger::Fault(it) if Some(it) == planned.name.as_ref()),
             None,
         );
-        let span = FaultSpan {
-            id,
-            name: name.to_owned(),
-            target: resolved.to_string(),
-            start_ns,
-            end_ns: None,
-        };
         state.timeline.faults.push(span);
         state.timeline.faults.len() - 1
     }

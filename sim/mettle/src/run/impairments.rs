@@ -3,6 +3,7 @@
 use mettle_plans::impairment::Impairment::{
     self, Inconsistent, IoError, NoSpace, ReadDamage, Recovering, SlowDisk, Unsettled, Wiped,
 };
+use mettle_plans::inject::disk;
 use mettle_scenarios::fault::{DiskFault, Fault, ImageFault};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::member::Member;
@@ -24,11 +25,16 @@ pub(super) struct DiskFaults {
 
 fn impairments(fault: &Fault, group: &[Member]) -> Vec<(Member, Impairment)> {
     let mut all = Impairment::of(fault, group);
-    all.extend(group.iter().map(|member| (*member, Recovering)));
+    all.extend(group.iter().map(|member| (*member, Recovering)).filter(|_| !happens_once(fault)));
     if *fault == Fault::Disk(DiskFault::StalledDisk) {
         all.extend(group.iter().map(|member| (*member, SlowDisk)));
     }
     all
+}
+
+/// Such a fault disturbs nothing while it waits for its operation.
+fn happens_once(fault: &Fault) -> bool {
+    matches!(fault, Fault::Disk(fault) if disk::happens_once(fault))
 }
 
 impl Run {
@@ -58,6 +64,17 @@ impl Run {
                 _ => now_ns,
             };
             state.impairments.restore(member, what, end_ns);
+        }
+        for member in state.affected[&planned.id].clone() {
+            let errors = self.world.disk.effect_on(member, FaultId(planned.id)).errors;
+            if happens_once(&planned.fault) && errors > 0 {
+                state.impairments.impair(member, Recovering, now_ns);
+                state.impairments.restore(
+                    member,
+                    Recovering,
+                    now_ns + self.system.rules.recovery_ns,
+                );
+            }
         }
         state.service.expect_stale_connections();
     }

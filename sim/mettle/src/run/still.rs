@@ -67,8 +67,9 @@ impl Run {
             Member::all(self.plan.members).map(|member| self.capture_node(member)).collect();
         let state = self.state();
         let active = state.timeline.faults.iter().filter(|span| span.end_ns.is_none());
-        let faults = active
-            .map(|span| format!("{} {} since {}", span.name, span.target, time(span.start_ns)));
+        let faults = active.map(|span| {
+            format!("{} {} since {}", span.name, span.shown_target(), time(span.start_ns))
+        });
         Still { at_ns, nodes, faults: faults.collect(), core }
     }
 

@@ -1,13 +1,13 @@
 //! Network partitions with a special shape or timing: bridge, ring, flap, swizzle, and isolation from clients.
 
-use mettle_scenarios::fault::CutFault;
+use mettle_scenarios::fault::{CutFault, Fault, NetworkFault};
 use mettle_scenarios::plan::PlannedFault;
 
 use super::links::{Direction, Disturbance, across, between, both, hold, to_clients};
 use super::{Links, Run};
 use crate::member::Member;
 use crate::net::{LinkFault, NetEffect};
-use crate::stream::{FaultId, Stream};
+use crate::stream::{FaultId, Stream, Streams};
 use crate::target::ResolvedTarget;
 
 /// Injects the fault, and heals it after its duration.
@@ -17,7 +17,7 @@ pub async fn run(
     resolved: &ResolvedTarget,
     fault: &CutFault,
 ) {
-    let mut stream = run.streams().open("cut shape", planned.id.into(), 0);
+    let mut stream = shape_stream(run.streams(), planned.id);
     let directions = match fault {
         CutFault::IsolateClient => both(&to_clients(run, resolved)),
         CutFault::PartitionBridge => bridge(resolved, &mut stream),
@@ -32,10 +32,63 @@ pub async fn run(
     hold(run, planned, resolved, cut, |effect: NetEffect| effect.bytes_held > 0).await;
 }
 
-/// Splits the non-target members into two random halves, and returns the links between the halves.
+/// Names the sides that fault `id` separates in a cluster of `members`, or returns `None` if it is no partition.
+///
+/// `m1 | m2 m3` is cut in both directions, and `m1 -> m2 m3` in one.
+pub fn sides(
+    fault: &Fault,
+    id: u32,
+    resolved: &ResolvedTarget,
+    members: u32,
+    streams: Streams,
+) -> Option<String> {
+    let names = |side: &[Member]| {
+        let mut side = side.to_vec();
+        side.sort_unstable();
+        let names: Vec<String> = side.iter().map(ToString::to_string).collect();
+        if names.is_empty() { "nobody".to_owned() } else { names.join(" ") }
+    };
+    let (group, rest) = (names(&resolved.group), names(&resolved.rest));
+    Some(match fault {
+        Fault::Network(NetworkFault::Partition) | Fault::Cut(CutFault::Flap { .. }) => {
+            format!("{group} | {rest}")
+        }
+        Fault::Network(NetworkFault::PartitionOneWay) => format!("{group} -> {rest}"),
+        Fault::Network(NetworkFault::Isolate) => {
+            let alone = resolved.group.iter().map(ToString::to_string);
+            let rest = (!resolved.rest.is_empty()).then_some(rest);
+            alone.chain(rest).collect::<Vec<_>>().join(" | ")
+        }
+        Fault::Cut(CutFault::IsolateClient) => format!("{group} | clients"),
+        Fault::Cut(CutFault::PartitionBridge) => {
+            let [left, right] = halves(resolved, &mut shape_stream(streams, id));
+            format!("{} | {}, bridged by {group}", names(&left), names(&right))
+        }
+        Fault::Cut(CutFault::PartitionRing) if members == 3 => {
+            let cut = ring(members).into_iter().map(|(from, to)| format!("{from} -> {to}"));
+            cut.collect::<Vec<_>>().join(", ")
+        }
+        Fault::Cut(CutFault::PartitionRing) => {
+            format!("each of m1 to m{members} | all but its two neighbours")
+        }
+        _ => return None,
+    })
+}
+
+fn shape_stream(streams: Streams, id: u32) -> Stream {
+    streams.open("cut shape", id.into(), 0)
+}
+
+/// Splits the non-target members into two random halves.
+fn halves(resolved: &ResolvedTarget, stream: &mut Stream) -> [Vec<Member>; 2] {
+    let mut left = shuffled(&resolved.rest, stream);
+    let right = left.split_off(left.len() / 2);
+    [left, right]
+}
+
+/// Returns the links between the [`halves`].
 fn bridge(resolved: &ResolvedTarget, stream: &mut Stream) -> Vec<Direction> {
-    let rest = shuffled(&resolved.rest, stream);
-    let (left, right) = rest.split_at(rest.len() / 2);
+    let [left, right] = halves(resolved, stream);
     let cut = left.iter().flat_map(|a| right.iter().map(|b| between(*a, *b)));
     both(&cut.collect::<Vec<_>>())
 }
@@ -131,12 +184,47 @@ mod tests {
 
     use super::*;
     use crate::host::Host;
+    use crate::target::ClusterView;
 
     /// Returns, for each member, the members that it can receive from, including itself.
     fn reachable_from(members: u32) -> Vec<BTreeSet<Host>> {
         let cut = ring(members);
         let all = || Member::all(members).map(Host::Member);
         all().map(|to| all().filter(|from| !cut.contains(&(*from, to))).collect()).collect()
+    }
+
+    fn sides_of(fault: &Fault, target: &str) -> (ResolvedTarget, Option<String>) {
+        let (streams, members) = (Streams::new(1), Member::all(4).collect::<Vec<_>>());
+        let running = members.clone();
+        let view = ClusterView { streams, members, running, leader: None, struck: Vec::new() };
+        let resolved = view.resolve(7, serde_json::from_str(target).unwrap()).unwrap();
+        let sides = sides(fault, 7, &resolved, 4, streams);
+        (resolved, sides)
+    }
+
+    #[test]
+    fn two_groups_are_cut_from_the_rest_and_the_ends_of_a_link_from_each_other() {
+        let (together, link) = (r#"["m1", "m3"]"#, r#"{ "from": "m1", "to": "m3" }"#);
+        for (fault, target, links, expected) in [
+            (NetworkFault::Partition, together, 4, "m1 m3 | m2 m4"),
+            (NetworkFault::Partition, link, 1, "m1 | m3"),
+            (NetworkFault::PartitionOneWay, together, 4, "m1 m3 -> m2 m4"),
+            (NetworkFault::Isolate, together, 4, "m1 | m3 | m2 m4"),
+        ] {
+            let (resolved, sides) = sides_of(&Fault::Network(fault), target);
+            assert_eq!((across(&resolved).len(), sides.as_deref()), (links, Some(expected)));
+        }
+        assert_eq!(sides_of(&Fault::Cut(CutFault::Swizzle), together).1, None);
+    }
+
+    #[test]
+    fn a_bridge_names_the_halves_that_it_cuts() {
+        let (resolved, sides) = sides_of(&Fault::Cut(CutFault::PartitionBridge), r#""m2""#);
+        let cut = bridge(&resolved, &mut shape_stream(Streams::new(1), 7));
+        let alone = cut.iter().find(|(a, _)| cut.iter().filter(|(b, _)| a == b).count() == 2);
+        let sides = sides.unwrap();
+        assert!(sides.starts_with(&format!("{} | ", alone.unwrap().0)), "{sides}");
+        assert!(sides.ends_with(", bridged by m2"), "{sides}");
     }
 
     #[test]

@@ -1,5 +1,9 @@
 //! Disk faults that affect individual operations: I/O errors, ignored fsyncs, corruption and latency.
 
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+
 use mettle_scenarios::fault::{Allocation, DiskFault, FailedSync, FileClass};
 use mettle_scenarios::plan::PlannedFault;
 
@@ -27,20 +31,56 @@ pub fn inject(disks: &DiskHandle, id: FaultId, member: Member, fault: &DiskFault
     }
 }
 
-/// Records a fault that has been injected, and heals it after its duration.
+/// Records a fault that has been injected, and heals it after its duration, or once it has fired on each member if
+/// it [happens once](happens_once). For such a fault, returns when it first fired (ns).
 pub async fn hold(
     run: &impl Run,
     disks: &DiskHandle,
     planned: &PlannedFault,
     resolved: &ResolvedTarget,
     fault: &DiskFault,
-) {
-    let span = run.fault_begins(planned, resolved);
-    if !is_at_rest(fault) {
+) -> Option<u64> {
+    let (span, mut fired_ns) = (run.fault_begins(planned, resolved), None);
+    if happens_once(fault) {
+        fired_ns = await_errors(run, disks, planned, &resolved.group).await;
+    } else if !is_at_rest(fault) {
         run.sleep_until(planned.at_ns + planned.duration_ns).await;
+    }
+    if !is_at_rest(fault) {
         disks.heal(FaultId(planned.id));
     }
     run.fault_ends(planned, span);
+    fired_ns
+}
+
+/// Waits until a fault has fired on each of `members`, or its duration has passed. Returns when it first fired (ns).
+async fn await_errors(
+    run: &impl Run,
+    disks: &DiskHandle,
+    planned: &PlannedFault,
+    members: &[Member],
+) -> Option<u64> {
+    let mut timeout = pin!(run.sleep_until(planned.at_ns + planned.duration_ns));
+    let (id, mut first_ns) = (FaultId(planned.id), None);
+    poll_fn(|context| {
+        let fired = members.iter().filter(|it| disks.poll_spent(**it, id, context.waker())).count();
+        first_ns = first_ns.or((fired > 0).then(|| run.now_ns()));
+        if fired == members.len() { Poll::Ready(()) } else { timeout.as_mut().poll(context) }
+    })
+    .await;
+    // A harness runs the faults that wait for this one only after one of its own waits has ended.
+    run.sleep_until(run.now_ns()).await;
+    first_ns
+}
+
+/// Returns whether the fault fails a single operation on each of its members.
+pub fn happens_once(fault: &DiskFault) -> bool {
+    matches!(
+        fault,
+        DiskFault::ReadError { sticky: false, .. }
+            | DiskFault::WriteError { sticky: false, .. }
+            | DiskFault::SyncError { sticky: false, .. }
+    )
 }
 
 /// Returns whether the fault corrupts stored data once, and so needs no healing.

@@ -15,6 +15,7 @@ mod topology;
 
 use std::collections::BTreeMap;
 
+use mettle_kinds::released::is_switch;
 use mettle_scenarios::Scenario;
 use mettle_scenarios::directed::Selection;
 use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, Maintenance, Start, Target};
@@ -69,6 +70,11 @@ pub fn without_quiet_period(
     // An explicit minimum says that some faults need not fire.
     if scenario.floor.faults_fired.is_none() && !scenario.faults.is_empty() {
         plan.floor.traffic.insert(Floor::WRITTEN_FAULTS.to_owned(), scenario.faults.len() as u64);
+    }
+    if scenario.floor.faults_fired.is_some_and(|least| least > 0) {
+        // A switch always fires, and must not stand in for a fault.
+        let switches = plan.faults.iter().filter(|it| is_switch(it.fault.word()));
+        plan.floor.faults_fired += switches.filter(|it| it.start.is_none()).count() as u64;
     }
     if scenario.floor.ok_operations != Some(0)
         && scenario.tape.as_ref().is_some_and(|it| !it.steps.is_empty() || !it.watches.is_empty())
@@ -189,8 +195,10 @@ pub fn drawn_in(plan: &Plan, scenario: &Scenario, probes: &[&str]) -> Option<Str
             (short::scenario(scenario, streams).is_some(), "a short run"),
         ];
         words.extend(features.iter().filter(|(has, _)| *has).map(|(_, word)| (*word).to_owned()));
+        let switches = plan.faults.iter().map(|it| it.fault.word()).filter(|it| is_switch(it));
+        words.extend(switches.map(str::to_owned));
         let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
-        for planned in &plan.faults {
+        for planned in plan.faults.iter().filter(|it| !is_switch(it.fault.word())) {
             *kinds.entry(planned.fault.word()).or_default() += 1;
         }
         let often = |count| if count > 1 { format!(" ×{count}") } else { String::new() };

@@ -1,5 +1,6 @@
 //! What the search needs to know about a failing run.
 
+use mettle_reports::timeline::FaultSpan;
 use mettle_reports::verdict::{Bucket, Finding, Status, Verdict};
 use serde::{Deserialize, Serialize};
 
@@ -8,10 +9,20 @@ use serde::{Deserialize, Serialize};
 pub struct FaultActivation {
     /// The fault's id in the plan.
     pub id: u32,
-    /// The affected members: `m1`, `m1 | m2 m3`, `m1 -> m2`.
+    /// The target members or link: `m1`, `m1 m2`, `m1 -> m2`.
     pub target: String,
+    /// The sides of a partition: `m1 | m2 m3`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sides: Option<String>,
     /// Start time (ns).
     pub start_ns: u64,
+}
+
+impl From<&FaultSpan> for FaultActivation {
+    fn from(FaultSpan { id, target, sides, start_ns, .. }: &FaultSpan) -> FaultActivation {
+        let (target, sides) = (target.clone(), sides.clone());
+        FaultActivation { id: *id, target, sides, start_ns: *start_ns }
+    }
 }
 
 /// The details of one run that reproduces the target failure.

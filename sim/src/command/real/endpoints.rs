@@ -55,7 +55,7 @@ pub(super) fn check(
         is_free(&report)?;
         let mut job = job(plan, &real, runner.clone(), &report, &repro)?;
         job.forward = Forward { stderr: Some(warn), interrupt: Some(interrupt.clone()) };
-        let RunEnd { verdict, cost } = parent::run(&job);
+        let RunEnd { verdict, cost, .. } = parent::run(&job);
         Ok(Run { verdict: verdict?, cost, report, repro: repro.clone(), data: None })
     };
     Ok(each(args, plans.into_iter().take_while(|_| !interrupt.is_set()), run, &left_out, console))

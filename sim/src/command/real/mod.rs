@@ -172,7 +172,7 @@ impl Run {
         let servers = Servers::Started { program, flags, data: data.clone() };
         let real = Real { servers, promises: programs.promises };
         let job = job(plan, &real, programs.runner.clone(), &report, &repro)?;
-        let RunEnd { verdict, cost } = parent::run(&job);
+        let RunEnd { verdict, cost, .. } = parent::run(&job);
         let verdict = verdict.map_err(|cause| {
             cause.of_run(&format!("{repro}\n  member data and logs: {}", data.display()))
         })?;

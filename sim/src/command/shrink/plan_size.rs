@@ -1,6 +1,6 @@
 //! Measures the size of a plan.
 
-use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL};
+use mettle_kinds::released::{EPILOGUE, RECOVERY_DRILL, is_switch};
 use mettle_plans::shrink::{FaultActivation, Smallest, fault_ids};
 use mettle_sweep::PlanSize;
 
@@ -31,8 +31,10 @@ pub(super) fn size_of_plan(smallest: &Smallest) -> PlanSize {
         None => (found.operations, plan.traffic.clients),
     };
     let steps = |noun| late_steps(&found.strikes, found.at_ns).filter(|it| it.0 == noun).count();
+    let is_fault =
+        |id: &u32| !plan.faults.iter().any(|it| it.id == *id && is_switch(it.fault.word()));
     PlanSize {
-        faults: fault_ids(plan).len() as u64,
+        faults: fault_ids(plan).into_iter().filter(is_fault).count() as u64,
         epilogue_tests: steps(EPILOGUE_TEST) as u64,
         drill_steps: steps(DRILL_STEP) as u64,
         operations,

@@ -299,7 +299,10 @@ fn row(page: &mut String, name: &str, value: &str) {
 fn faults(plan: &Plan, strikes: &[FaultActivation]) -> Vec<(u64, String)> {
     let line = |fault: &mettle_scenarios::plan::PlannedFault| {
         let strike = strikes.iter().find(|strike| strike.id == fault.id);
-        let target = strike.map_or_else(|| fault.target.to_string(), |it| it.target.clone());
+        let target = strike.map_or_else(
+            || fault.target.to_string(),
+            |it| it.sides.as_ref().unwrap_or(&it.target).clone(),
+        );
         let lasts = match fault.duration_ns {
             0 => String::new(),
             ns => format!(" for {}", written(ns.next_multiple_of(MILLISECOND))),

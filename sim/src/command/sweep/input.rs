@@ -130,6 +130,14 @@ fn find_json(directory: &Path, files: &mut Vec<PathBuf>) -> Result<(), HarnessEr
 }
 
 impl SweepInput {
+    /// Returns `None` for a plan.
+    pub(super) fn scenario(&self) -> Option<&Scenario> {
+        match &self.source {
+            Source::Scenario(scenario) => Some(scenario),
+            Source::Plan(_) => None,
+        }
+    }
+
     /// Returns the plan for a seed, and the command that reproduces its run.
     pub(super) fn plan(&self, seed: u64, plants: &[Plant], program: Program) -> (Plan, String) {
         match &self.source {

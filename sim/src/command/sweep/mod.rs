@@ -6,6 +6,7 @@ mod input;
 mod portfolio;
 mod review;
 mod run_result;
+mod written;
 
 use std::path::Path;
 
@@ -71,12 +72,12 @@ pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessErr
     };
     let progress = Bar { console, bar: bar() };
     let runs = Runs { args, inputs, program };
-    show(driver.run(&runs, &mut Reviewer { program }, &progress), console)
+    show(driver.run(&runs, &mut Reviewer::new(program), &progress), console)
 }
 
 /// Combines the checkpoint files of a sweep's shards.
 pub(crate) fn merge(flags: &MergeFlags) -> Result<u8, HarnessError> {
-    let mut reviewer = Reviewer { program: Program::SIMULATOR };
+    let mut reviewer = Reviewer::new(Program::SIMULATOR);
     let merged = driver::merge(&flags.files, &output(&flags.output), &mut reviewer);
     show(merged, Console::new(flags.output.json))
 }
@@ -120,6 +121,9 @@ impl Subject for Runs<'_> {
         let mut job = RunJob::by(program, plan);
         let first = parent::run(&job);
         let passed = first.verdict.as_ref().is_ok_and(|verdict| verdict.verdict == Status::Pass);
+        let is_portfolio = self.args.scenarios.is_empty();
+        let scenario = self.inputs[input].scenario().filter(|_| first.verdict.is_ok());
+        let written = scenario.and_then(|it| written::of_run(it, &first.worked, is_portfolio));
         let ends = match (passed, is_repeated) {
             (true, false) => vec![first],
             (true, true) => repeated(&job, first),
@@ -130,7 +134,7 @@ impl Subject for Runs<'_> {
                 vec![first, second]
             }
         };
-        run_result::record(again, &job.plan, &report, ends)
+        RunRecord { written, ..run_result::record(again, &job.plan, &report, ends) }
     }
 
     fn shrink(&self, report: &Path, checker: &str, jobs: usize) -> Result<Shrunk, String> {

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use mettle_kinds::released::is_switch;
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_sweep::{Circumstances, Outcome, RunRecord};
@@ -25,6 +26,7 @@ pub(super) fn record(repro: String, plan: &Plan, report: &Path, ends: Vec<RunEnd
     };
     let mut faults: Vec<String> =
         plan.faults.iter().map(|fault| fault.fault.word().to_owned()).collect();
+    faults.retain(|word| !is_switch(word));
     faults.sort_unstable();
     faults.dedup();
     let request = match &judged {

@@ -60,7 +60,11 @@ fn verdict(word: Status, effect: u64) -> Verdict {
 }
 
 fn end(verdict: Result<Verdict, HarnessError>) -> RunEnd {
-    RunEnd { verdict, cost: Cost { wall_seconds: 1.0, cpu_seconds: 0.5, peak_mb: 20.0 } }
+    RunEnd {
+        verdict,
+        worked: Vec::new(),
+        cost: Cost { wall_seconds: 1.0, cpu_seconds: 0.5, peak_mb: 20.0 },
+    }
 }
 
 fn failed(reason: &str) -> RunEnd {
@@ -116,7 +120,7 @@ fn a_result_round_trips_through_json() {
 }
 
 fn objections(summary: &Summary) -> Vec<Objection> {
-    Reviewer { program: Program::SIMULATOR }.remarks(summary).objections
+    Reviewer::new(Program::SIMULATOR).remarks(summary).objections
 }
 
 #[test]
@@ -147,4 +151,29 @@ fn a_long_sweep_of_everything_that_misses_something_is_unknown() {
     summary.scenarios.get_mut(coverage::EVERYTHING).unwrap().runs += 1;
     assert!(matches!(objections(&summary)[..], [Objection::Unknown(_)]));
     assert_eq!(Gaps::of(&summary).missing[0], "a rejected request");
+}
+
+#[test]
+fn a_written_step_must_work_in_some_run() {
+    let text = "title='t'\nwhy='w'\n[cluster]\nmembers=3\n[[fault]]\nkind='kill'\n[[fault]]\nkind='kill'\n\
+                [[fault.then]]\nkind='pause'";
+    let scenario = parse("x", "test/x", text, &[]).unwrap();
+    let mut ids: Vec<u32> =
+        planner::plan(&scenario, 7, &[]).faults.iter().map(|it| it.id).collect();
+    ids.sort_unstable();
+    let objections = |runs: &[&[u32]], is_portfolio| {
+        let mut totals = written::Totals::default();
+        for worked in runs {
+            let written = written::of_run(&scenario, worked, is_portfolio);
+            totals.add(&RunRecord { written, ..judged(Status::Pass, 1) });
+        }
+        totals.objections().collect::<Vec<_>>().concat()
+    };
+    assert_eq!(objections(&[&ids[..1], &ids[1..]], false), "");
+    assert!(
+        objections(&[&ids[1..]], false).contains("1 run, but step 1 of [[fault]] 1 (`kill`) had")
+    );
+    assert!(objections(&[&ids[..2]], false).contains("but step 2 of [[fault]] 2 (`pause`) had"));
+    assert_eq!(objections(&[&ids[..2]; 9], true), "", "a portfolio gave this part few runs");
+    assert_ne!(objections(&[&ids[..2]; 10], true), "");
 }

@@ -43,7 +43,14 @@ fn plan_with_reset() -> Plan {
 }
 
 fn reset() -> FaultSpan {
-    FaultSpan { id: 7, name: "reset".into(), target: "m1".into(), start_ns: 20, end_ns: Some(30) }
+    FaultSpan {
+        id: 7,
+        name: "reset".into(),
+        target: "m1".into(),
+        sides: None,
+        start_ns: 20,
+        end_ns: Some(30),
+    }
 }
 
 /// Returns a run without a history, in which no fault had an effect.

@@ -149,6 +149,8 @@ pub(super) struct Injected {
     pub(super) stream: Stream,
     /// Whether a one-shot fault has already fired.
     pub(super) spent: bool,
+    /// The task that waits for that.
+    pub(super) waker: Option<std::task::Waker>,
     pub(super) shortened: Shortened,
     pub(super) since_ns: u64,
 }

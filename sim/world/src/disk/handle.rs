@@ -194,6 +194,11 @@ impl DiskHandle {
         self.with(member, |volume, _| volume.used_bytes())
     }
 
+    /// Returns whether the one-shot fault `id` has fired on the disk of `member`. If not, `waker` is woken when it does.
+    pub fn poll_spent(&self, member: Member, id: FaultId, waker: &std::task::Waker) -> bool {
+        self.beside(member, |volume| volume.poll_spent(id, waker))
+    }
+
     /// Returns the effects of fault `id` so far on the disk of `member`.
     pub fn effect_on(&self, member: Member, id: FaultId) -> DiskEffect {
         self.with(member, |volume, _| volume.effect(id))

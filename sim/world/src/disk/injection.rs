@@ -1,6 +1,7 @@
 //! Injects and heals disk faults, and applies active faults to each operation.
 
 use std::io;
+use std::task::Waker;
 
 use super::SECTOR;
 use super::fault::{DiskEffect, DiskFault, FailedSync, Injected, Landing, Shortened};
@@ -27,6 +28,7 @@ impl Volume {
             fault,
             stream,
             spent: false,
+            waker: None,
             shortened: Shortened::Nothing,
             since_ns: now_ns,
         });
@@ -48,6 +50,14 @@ impl Volume {
             self.wakes.append(&mut self.waiting);
         }
         self.settle(now_ns);
+    }
+
+    /// Returns whether the one-shot fault `id` has fired. If not, `waker` is woken when it does.
+    pub(super) fn poll_spent(&mut self, id: FaultId, waker: &Waker) -> bool {
+        self.faults.iter_mut().find(|fault| fault.id == id).is_some_and(|fault| {
+            fault.waker = (!fault.spent).then(|| waker.clone());
+            fault.spent
+        })
     }
 
     /// Returns the effects of fault `id` so far.
@@ -98,6 +108,7 @@ impl Volume {
                 fault.shortened = Shortened::EarlierWrite;
             } else if hit && !fault.spent {
                 fault.spent = !sticky;
+                self.wakes.extend(fault.waker.take());
                 let effect = self.effects.entry(fault.id).or_default();
                 effect.errors += 1;
                 if !matches!(fault.fault, DiskFault::ReadError { .. }) {

@@ -16,7 +16,7 @@ use mettle_reports::timeline::FaultSpan;
 use mettle_reports::timeline::Leadership;
 use mettle_scenarios::directed::DirectedTest;
 #[cfg(madsim)]
-use mettle_scenarios::fault::MemberState;
+use mettle_scenarios::fault::{MemberState, is_switch};
 use mettle_spec::PlannedAction;
 #[cfg(madsim)]
 use mettle_world::disk::DiskHandle;
@@ -85,6 +85,7 @@ impl FaultLedger {
         &self,
         planned: &PlannedAction,
         resolved: &ResolvedTarget,
+        sides: Option<String>,
         now_ns: u64,
     ) -> Span {
         let mut state = self.state();
@@ -99,6 +100,7 @@ impl FaultLedger {
             id,
             name: planned.action.name().to_owned(),
             target: target_name(planned, resolved),
+            sides,
             start_ns: now_ns,
             end_ns: None,
         });
@@ -121,6 +123,17 @@ impl FaultLedger {
             if matches!(scope, Scope::Clients(_)) {
                 interval.end = interval.end.max(at_ns);
             }
+        });
+    }
+
+    /// Makes the exemptions of fault `id` begin when it fired, or removes them if it never did.
+    #[cfg(madsim)]
+    pub(crate) fn exempt_only_from(&self, id: u32, fired_ns: Option<u64>) {
+        self.state().exemptions.retain_mut(|(_, Exemption { interval, cause, .. })| {
+            if cause.fault != Some(id) {
+                return true;
+            }
+            fired_ns.inspect(|fired_ns| interval.start = *fired_ns).is_some()
         });
     }
 
@@ -149,7 +162,14 @@ impl FaultLedger {
     pub(crate) fn test_began(&self, test: DirectedTest, start_ns: u64) {
         let (id, name, mut state) = (test.id(), test.name().to_owned(), self.state());
         state.test = Some(state.spans.len());
-        state.spans.push(FaultSpan { id, name, target: String::new(), start_ns, end_ns: None });
+        state.spans.push(FaultSpan {
+            id,
+            name,
+            target: String::new(),
+            sides: None,
+            start_ns,
+            end_ns: None,
+        });
         drop(state);
         for member in self.model().members() {
             self.test_impairs(member, &[Impairment::Targeted], start_ns);
@@ -267,8 +287,11 @@ impl FaultLedger {
     /// Counts the start of a fault once for each state that a member is in, and for each fault that is still active.
     #[cfg(madsim)]
     pub(crate) fn count_pairs(&self, fault: &str, states: &[MemberState], now_ns: u64) {
-        let active =
-            self.spans().into_iter().filter(|it| it.end_ns.is_none_or(|end_ns| end_ns > now_ns));
+        if is_switch(fault) {
+            return;
+        }
+        let faults = self.spans().into_iter().filter(|it| !is_switch(&it.name));
+        let active = faults.filter(|it| it.end_ns.is_none_or(|end_ns| end_ns > now_ns));
         let active = active.map(|span| format!("{fault} during {}", span.name));
         let states = states.iter().map(|state| format!("{fault} during state:{}", state.word()));
         states.chain(active).for_each(|pair| self.count(pair, 1));

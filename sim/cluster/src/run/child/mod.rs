@@ -182,6 +182,7 @@ fn run_and_check(
         Finished { spec, target, outcome: &outcome, history: &history, ledger, context, known };
     let (verdict, placed) = verdict::check(run, args.steps)?;
 
+    let worked = verdict::worked(run);
     let unwritten = args.report.as_ref().and_then(|report| {
         let defaults = || Commands { again: verdict.repro(), ..Commands::default() };
         let commands = args.commands.clone().unwrap_or_else(defaults);
@@ -190,14 +191,10 @@ fn run_and_check(
         report_dir::write(report, run, placed, &verdict, &commands).err()
     });
     let spans = outcome.timeline.faults.into_iter().chain(Transcript::of(ledger.model()).parts());
-    let strikes = spans.map(|span| FaultActivation {
-        id: span.id,
-        target: span.target,
-        start_ns: span.start_ns,
-    });
+    let strikes = spans.map(|span| FaultActivation::from(&span));
     let unwritten = unwritten.map(|error| error.to_string());
     let tape = taped.filter(|_| args.tape).and_then(|taped| taped.tape().cloned());
-    let judged = Judged { verdict, strikes: strikes.collect(), unwritten, tape };
+    let judged = Judged { verdict, strikes: strikes.collect(), worked, unwritten, tape };
     Ok(ChildResult::Judged(Box::new(judged)))
 }
 

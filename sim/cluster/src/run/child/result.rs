@@ -34,6 +34,9 @@ pub struct Judged {
     pub verdict: Verdict,
     /// The start time and target of each fault that fired.
     pub strikes: Vec<FaultActivation>,
+    /// The ids of the faults that did what their kind is for.
+    #[serde(default)]
+    pub worked: Vec<u32>,
     /// The error message, if the requested report could not be written completely.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unwritten: Option<String>,

@@ -1,9 +1,10 @@
 //! Sums a run's fault counters by kind of fault.
 
+use mettle_kinds::released::is_switch;
 use mettle_reports::verdict::FaultCount;
 
 /// Sums the counters by kind, in order of first appearance in the plan. A fault that the planner dropped counts as
-/// skipped and not as armed.
+/// skipped and not as armed. The harness's own switches are left out.
 pub(super) fn by_kind(planned: &[FaultCount], dropped: &[String]) -> Vec<FaultCount> {
     let skipped = |name| FaultCount { name, armed: 0, fired: 0, effect: 0, skipped: 1 };
     let mut kinds: Vec<FaultCount> = Vec::new();
@@ -17,6 +18,7 @@ pub(super) fn by_kind(planned: &[FaultCount], dropped: &[String]) -> Vec<FaultCo
             kinds.push(fault);
         }
     }
+    kinds.retain(|kind| !is_switch(&kind.name));
     kinds
 }
 
@@ -25,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_dropped_fault_is_skipped_and_not_armed() {
+    fn a_dropped_fault_is_skipped_and_a_switch_is_no_fault() {
         let count = |name: &str, armed, skipped| FaultCount {
             name: name.to_owned(),
             armed,
@@ -34,7 +36,7 @@ mod tests {
             skipped,
         };
         let dropped = ["rollback", "kill", "rollback"].map(str::to_owned);
-        let kinds = by_kind(&[count("kill", 1, 0), count("kill", 1, 0)], &dropped);
+        let kinds = by_kind(&["kill", "early_end", "kill"].map(|name| count(name, 1, 0)), &dropped);
         assert_eq!(kinds, [count("kill", 2, 1), count("rollback", 0, 2)]);
     }
 }

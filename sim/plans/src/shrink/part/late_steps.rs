@@ -132,6 +132,7 @@ mod tests {
         .map(|(id, target, s)| FaultActivation {
             id,
             target: target.into(),
+            sides: None,
             start_ns: s * SECOND,
         });
         let at_ns = Some(at_s * SECOND + 1);
