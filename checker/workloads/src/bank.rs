@@ -149,15 +149,15 @@ impl Bank {
     }
 
     fn unexplained_read(&self, book: &Book, gap: &Gap) -> Violation {
-        let described = |index: usize| {
-            let id = book.reads[index].span.id;
-            if let Some(initial) = self.initial.as_ref().filter(|_| index == 0) {
-                return (None, format!("the bank began with {}", self.shown(initial)));
-            }
-            let read = self.reads.iter().find(|(span, _)| span.id == id).map(|(_, read)| read);
-            (Some(id), format!("#{id} read {}", read.map(|it| self.shown(it)).unwrap_or_default()))
+        let shown = |id: u64| {
+            let read = self.reads.iter().find(|(span, _)| span.id == id);
+            read.map(|(_, read)| self.shown(read)).unwrap_or_default()
         };
-        let ((first, before), (second, after)) = (described(gap.from), described(gap.to));
+        let [earlier, id] = [gap.from, gap.to].map(|index| book.reads[index].span.id);
+        let (first, before) = match self.initial.as_ref().filter(|_| gap.from == 0) {
+            Some(initial) => (None, format!("the start, with {}", self.shown(initial))),
+            None => (Some(earlier), format!("#{earlier}, which read {}", shown(earlier))),
+        };
         let (kind, ending, later) = match gap.cause {
             Cause::Stale(later) => {
                 let id = book.reads[later].span.id;
@@ -167,10 +167,11 @@ impl Bank {
             Cause::Other => ("the balances are wrong", String::new(), None),
         };
         let reason = format!(
-            "{kind}: {after}, but {before}, and no order of the operations between them leads there{ending}"
+            "{kind}: #{id} read {}, but no order of the operations leads there from {before}{ending}",
+            shown(id)
         );
         let transfers = book.between(gap.from, gap.to).map(|transfer| transfer.span.id);
-        let reads = [second, first, later].into_iter().flatten();
+        let reads = [Some(id), first, later].into_iter().flatten();
         Violation::new(reason, reads.chain(transfers.take(CITED_TRANSFERS)).collect())
     }
 

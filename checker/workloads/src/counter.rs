@@ -229,14 +229,14 @@ impl Counter {
             let [first, second] = [gap.from, gap.to].map(|index| &book.reads[index]);
             let [old, new] = [first, second].map(|it| it.balances.get(&0).copied().unwrap_or(0));
             let earlier = (gap.from > 0).then_some(first.span.id);
-            let before = earlier.map_or("it began at 0".to_owned(), |id| format!("#{id} read {old}"));
+            let before = earlier.map_or("0".to_owned(), |id| format!("#{id}, which read {old}"));
             let ending = match gap.cause {
                 Cause::Stale(_) => "; the read may be stale",
                 Cause::Lost | Cause::Other => "",
             };
             let reason = format!(
-                "a counter is wrong: #{} read {new}, but {before}, and no order of the operations between them leads \
-                 there{ending}",
+                "a counter is wrong: #{} read {new}, but no order of the operations leads there from \
+                 {before}{ending}",
                 second.span.id
             );
             Violation::new(reason, [second.span.id].into_iter().chain(earlier).collect())

@@ -22,7 +22,7 @@ const TIERS: [(usize, usize); 7] = [(0, 0), (4, 4), (500, 1), (12, 12), (64, 2),
 const STEPS_MAX: usize = 2_000_000;
 /// How many reads a stuck walk goes back to try again.
 const RETRIED_READS: usize = 8;
-/// How many later reads may show that a missing transfer was not lost.
+/// How many later reads may show that a missing transfer was not lost, or that a dropped cut was needed.
 const LATER_READS: usize = 100;
 /// How many transfers may have followed a return to an earlier state, for that to be recognised.
 const RECENT_TRANSFERS: usize = 8;
@@ -85,8 +85,9 @@ pub(crate) fn audit(book: &Book, steps_per_read: usize) -> Audit {
         if auditor.follow(&mut walk, read, cheap) {
             continue;
         }
-        // A read that a walk had no steps left to explain is likely to be an earlier state with the latest transfers.
-        let is_surprising = auditor.effort.steps > 0;
+        // A walk that was cut short misses reads that are right, which are an earlier state with the latest transfers.
+        let is_whole = walk.cut_short_at.is_none_or(|at| at + LATER_READS < read);
+        let is_surprising = is_whole && auditor.effort.steps > 0;
         if auditor.follow(&mut walk, read, costly) {
             continue;
         }

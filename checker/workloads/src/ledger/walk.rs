@@ -29,6 +29,8 @@ pub(super) struct Walk<'a> {
     /// How many reads and transfers have begun.
     reads_called: usize,
     transfers_called: usize,
+    /// The latest read at which it may have dropped a cut that it will need.
+    pub(super) cut_short_at: Option<usize>,
 }
 
 /// The cuts that have yet to take a step, with those that have settled the fewest transfers first. Each has the sets of
@@ -51,7 +53,15 @@ impl<'a> Walk<'a> {
         let left = Remainder { open, used: Vec::new() };
         let cuts = vec![Cut { state: first.state, left, passed: BTreeSet::new() }];
         let waiting = BTreeSet::new();
-        let mut walk = Walk { book, start, cuts, waiting, reads_called: 0, transfers_called };
+        let mut walk = Walk {
+            book,
+            start,
+            cuts,
+            waiting,
+            reads_called: 0,
+            transfers_called,
+            cut_short_at: None,
+        };
         walk.ignore_reads_before(start);
         walk
     }
@@ -122,6 +132,9 @@ impl<'a> Walk<'a> {
             arrived.sort_by_key(|cut| cut.left.used.len());
             let mut seen = BTreeSet::new();
             arrived.retain(|cut| seen.insert((cut.left.open.clone(), cut.passed.clone())));
+            if arrived.len() > CUTS_MAX || effort.steps == 0 {
+                self.cut_short_at = Some(read);
+            }
             arrived.truncate(CUTS_MAX);
         }
         self.cuts = arrived;
