@@ -139,7 +139,7 @@ fn plan(seed: u64, network: Latency, faults: Vec<PlannedFault>) -> Plan {
             record_ns: 2,
             event_ns: 3,
             unsynced,
-            writeback: Some(crate::settings::Writeback::Block),
+            writeback: None,
         },
         traffic: Traffic { pace_ns: 1, keys: 2, progress_every_ns: 0, ..Traffic::default() },
         faults,

@@ -8,6 +8,7 @@ mod durability;
 mod engine_checks;
 mod escapes;
 mod exits;
+mod failed_syncs;
 mod files;
 mod program;
 mod sockets;
