@@ -58,7 +58,7 @@ pub(crate) use programs::with_tls;
 pub(crate) const PROXY_TIMEOUT_NS: u64 = 5 * mettle_scenarios::time::SECOND;
 
 const CPU_IS_VISIBLE: &str =
-    "that the run repeats on another CPU: this machine cannot trap `cpuid`";
+    "that generated code repeats on another CPU: this machine cannot trap `cpuid`";
 
 /// The target whose members are these programs.
 pub struct Executable {
