@@ -27,9 +27,7 @@ const SERIES_RULE: u32 = IDS_PER_STEP / IDS_PER_RULE - 1;
 
 /// Gives a plan the disk of today's Linux, except where its scenario opts out.
 pub fn as_on_linux(plan: &mut Plan, scenario: &Scenario) {
-    if plan.faults.iter().any(fails_syncs) {
-        plan.disk.writeback.get_or_insert(Writeback::Block);
-    }
+    plan.disk.writeback.get_or_insert(Writeback::Block);
     if scenario.swarm.as_ref().is_some_and(|swarm| swarm.dropped_cache) {
         return;
     }
@@ -158,6 +156,7 @@ mod tests {
     fn only_a_scenario_that_asks_gets_a_disk_unlike_linux() {
         let named = |tables: &str| ["dropped", "sector"].map(|it| notes(tables).contains(it));
         assert_eq!(named(SWARM), [false, false]);
+        assert_eq!(named(&format!("{SWARM}faults = 0\naimed = 1")), [false, false]);
         assert_eq!(named(&format!("{SWARM}dropped_cache = true")), [true, false]);
         assert_eq!(named(&format!("{SWARM}[disk]\nwriteback = 'sector'")), [false, true]);
         let written = "[[fault]]\nkind = 'sync_error'\ncache = 'dropped'";
