@@ -24,8 +24,9 @@ const STEPS_MAX: usize = 2_000_000;
 const RETRIED_READS: usize = 8;
 /// How many later reads may show that a missing transfer was not lost, or that a dropped cut was needed.
 const LATER_READS: usize = 100;
-/// How many transfers may have followed a return to an earlier state, for that to be recognised.
-const RECENT_TRANSFERS: usize = 8;
+/// How many acknowledged transfers, and how many of unknown outcome, may have followed a return to an earlier state, for
+/// that to be recognised.
+const RECENT_TRANSFERS: (usize, usize) = (8, 3);
 
 /// The result of a check.
 #[derive(Debug, Default)]
@@ -128,12 +129,17 @@ impl<'a> Auditor<'a> {
         is_explained
     }
 
-    /// Repeats the last steps with more transfers of unknown outcome, since the cheapest explanation may be wrong.
-    fn retry(&mut self, read: usize) -> Option<Walk<'a>> {
-        let start = self.book.read_before(read, RETRIED_READS);
+    /// Makes the transfers available again that the reads after `start` have needed.
+    fn unspend(&mut self, start: usize) {
         while let Some((_, transfer)) = self.spent.pop_if(|(needed_by, _)| start < *needed_by) {
             self.unspent.insert(transfer);
         }
+    }
+
+    /// Repeats the last steps with more transfers of unknown outcome, since the cheapest explanation may be wrong.
+    fn retry(&mut self, read: usize) -> Option<Walk<'a>> {
+        let start = self.book.read_before(read, RETRIED_READS);
+        self.unspend(start);
         let mut walk = Walk::new(self.book, start, &mut self.effort);
         (start + 1..=read).all(|next| self.follow(&mut walk, next, &TIERS[1..])).then_some(walk)
     }
@@ -164,7 +170,9 @@ impl<'a> Auditor<'a> {
     /// Returns whether a read is an earlier state with some of the latest transfers.
     fn shows_earlier_state(&self, walk: &Walk<'_>, read: usize) -> bool {
         let mut states = vec![book::digest(&self.book.reads[read].balances)];
-        for transfer in walk.latest_transfers(RECENT_TRANSFERS) {
+        let (acknowledged, unknown) = RECENT_TRANSFERS;
+        let unknown = self.unspent.range(..walk.transfers_called).rev().take(unknown).copied();
+        for transfer in walk.latest_transfers(acknowledged).chain(unknown) {
             let change = self.book.transfers[transfer].digest();
             states.extend(states.clone().into_iter().map(|state| state.wrapping_sub(change)));
         }
@@ -178,9 +186,10 @@ impl<'a> Auditor<'a> {
             (wrong + 1..reads.len()).filter(|it| reads[wrong].span.end < reads[*it].span.call);
         self.effort.steps = STEPS_MAX;
         later.take(LATER_READS).find(|later| {
+            self.unspend(start);
             let mut walk = Walk::new(self.book, start, &mut self.effort);
             walk.ignore_reads_before(reads[*later].span.call);
-            self.follow(&mut walk, *later, &TIERS[..2])
+            self.follow(&mut walk, *later, &TIERS[..4])
         })
     }
 }

@@ -28,7 +28,7 @@ pub(super) struct Walk<'a> {
     waiting: BTreeSet<usize>,
     /// How many reads and transfers have begun.
     reads_called: usize,
-    transfers_called: usize,
+    pub(super) transfers_called: usize,
     /// The latest read at which it may have dropped a cut that it will need.
     pub(super) cut_short_at: Option<usize>,
 }
