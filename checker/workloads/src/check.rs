@@ -17,7 +17,7 @@ pub(crate) trait Check: Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
 
     fn verdict(&self, tolerance: Tolerance<'_>) -> Verdict;
 
-    fn transactions(&self) -> Option<&mettle_transactions::History> {
-        None
+    fn transactions(&self) -> Vec<&mettle_transactions::History> {
+        Vec::new()
     }
 }

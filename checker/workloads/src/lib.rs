@@ -8,6 +8,7 @@ mod bank;
 mod check;
 mod counter;
 mod faults;
+mod independent;
 mod kafka;
 mod ledger;
 mod lock;
@@ -27,6 +28,7 @@ pub use verdict::{Tolerated, Verdict, Violation};
 
 use check::Check;
 use faults::Faults;
+use mettle_transactions::Transaction;
 use promises::Tolerance;
 
 /// The `:f` of the entry of the nemesis in which a run's history has the [initial state](History::start_with).
@@ -41,21 +43,28 @@ pub struct History {
     faults: Faults,
 }
 
+fn new_check(model: Model) -> Box<dyn Check> {
+    match model {
+        Model::ListAppend | Model::RwRegister => Box::new(transactions::Transactions::new(model)),
+        Model::Set | Model::Log | Model::Map => Box::new(values::Values::new(model)),
+        Model::Counter => Box::<counter::Counter>::default(),
+        Model::Bank => Box::<bank::Bank>::default(),
+        Model::Queue => Box::<queue::Queue>::default(),
+        Model::Lock => Box::<lock::Lock>::default(),
+        Model::Kafka => Box::<kafka::Kafka>::default(),
+    }
+}
+
 impl History {
     /// Returns an empty history.
     pub fn new(model: Model) -> History {
-        let check: Box<dyn Check> = match model {
-            Model::ListAppend | Model::RwRegister => {
-                Box::new(transactions::Transactions::new(model))
-            }
-            Model::Set | Model::Log | Model::Map => Box::new(values::Values::new(model)),
-            Model::Counter => Box::<counter::Counter>::default(),
-            Model::Bank => Box::<bank::Bank>::default(),
-            Model::Queue => Box::<queue::Queue>::default(),
-            Model::Lock => Box::<lock::Lock>::default(),
-            Model::Kafka => Box::<kafka::Kafka>::default(),
-        };
-        History { model, check, crashes: Vec::new(), faults: Faults::default() }
+        History { model, check: new_check(model), crashes: Vec::new(), faults: Faults::default() }
+    }
+
+    /// Returns an empty history whose values may be the `[KEY VALUE]` of `jepsen.independent`.
+    pub fn of_jepsen(model: Model) -> History {
+        let check = Box::new(independent::Independent::new(model, new_check));
+        History { check, ..History::new(model) }
     }
 
     /// Sets the initial balances of a bank, in the form of a read. Otherwise it is checked from its first read on.
@@ -84,9 +93,9 @@ impl History {
         self.faults.push(start, end);
     }
 
-    /// Returns the transactions, if the model has those.
-    pub fn transactions(&self) -> Option<&mettle_transactions::History> {
-        self.check.transactions()
+    /// Returns each transaction with the text of its steps, and whether it writes. Other models have none.
+    pub fn transactions(&self) -> impl Iterator<Item = (&Transaction, String, bool)> {
+        self.check.transactions().into_iter().flat_map(mettle_transactions::History::transactions)
     }
 
     /// Compares the history with what the system promises.

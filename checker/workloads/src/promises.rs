@@ -27,26 +27,41 @@ impl Promises {
         self.stale_reads_ns.or(self.lost_writes_ns).is_some()
     }
 
-    /// Returns a promise that a model cannot have, and the models that can. `None` is any other model.
-    pub fn misfit(&self, model: Option<Model>) -> Option<(&'static str, &'static str)> {
+    /// Returns each promise that a model cannot have, and the models that can. `None` is any other model.
+    pub fn misfits(
+        &self,
+        model: Option<Model>,
+    ) -> impl Iterator<Item = (&'static str, &'static str)> + use<> {
         let has_reads =
             matches!(model, Some(Model::Set | Model::Log | Model::Map | Model::Counter));
         let is_bank = model == Some(Model::Bank);
-        if self.isolation.is_some() && !is_bank && !model.is_some_and(Model::is_transactional) {
-            Some(("isolation", "list-append, rw-register and a bank"))
-        } else if self.total.is_some() && !is_bank {
-            Some(("total", "a bank"))
-        } else if self.allows_negative_balances && !is_bank {
-            Some(("negative-balances", "a bank"))
-        } else if !self.assumptions.is_empty() && model != Some(Model::RwRegister) {
-            Some(("assume", "rw-register"))
-        } else if self.stale_reads_ns.is_some() && !has_reads {
-            Some(("stale_reads", "a map, a log, a set and a counter"))
-        } else if self.lost_writes_ns.is_some() && !has_reads && model != Some(Model::Queue) {
-            Some(("lost_writes", "a map, a log, a set, a counter and a queue"))
-        } else {
-            None
-        }
+        let has_levels = is_bank || model.is_some_and(Model::is_transactional);
+        let may_lose = has_reads || model == Some(Model::Queue);
+        let all = [
+            (
+                self.isolation.is_some() && !has_levels,
+                "isolation",
+                "list-append, rw-register and a bank",
+            ),
+            (self.total.is_some() && !is_bank, "total", "a bank"),
+            (self.allows_negative_balances && !is_bank, "negative-balances", "a bank"),
+            (
+                !self.assumptions.is_empty() && model != Some(Model::RwRegister),
+                "assume",
+                "rw-register",
+            ),
+            (
+                self.stale_reads_ns.is_some() && !has_reads,
+                "stale_reads",
+                "a map, a log, a set and a counter",
+            ),
+            (
+                self.lost_writes_ns.is_some() && !may_lose,
+                "lost_writes",
+                "a map, a log, a set, a counter and a queue",
+            ),
+        ];
+        all.into_iter().filter_map(|(is_misfit, name, models)| is_misfit.then_some((name, models)))
     }
 }
 

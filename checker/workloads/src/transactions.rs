@@ -98,7 +98,7 @@ impl Check for Transactions {
         verdict
     }
 
-    fn transactions(&self) -> Option<&checker::History> {
-        Some(&self.0)
+    fn transactions(&self) -> Vec<&checker::History> {
+        vec![&self.0]
     }
 }

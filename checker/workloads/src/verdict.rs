@@ -56,6 +56,17 @@ pub struct Tolerated {
     pub redeliveries: u64,
 }
 
+impl Tolerated {
+    /// Adds what another history has used.
+    pub fn add(&mut self, other: Tolerated) {
+        self.stale_reads += other.stale_reads;
+        self.lag_ns = self.lag_ns.max(other.lag_ns);
+        self.lost_writes += other.lost_writes;
+        self.lost_age_ns = self.lost_age_ns.max(other.lost_age_ns);
+        self.redeliveries += other.redeliveries;
+    }
+}
+
 impl fmt::Display for Tolerated {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let parts = [

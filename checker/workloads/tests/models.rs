@@ -8,7 +8,7 @@ use mettle_workloads::{History, Model, Moment, Operation, Outcome, Promises, Ver
 const SECOND: u64 = 1_000_000_000;
 
 /// Checks operations that are separated by `;`, and begin `step_ns` apart. Each is `crash`, or has the form
-/// `FUNCTION INPUT [OUTPUT | fail | unknown] [CLIENT]`. The promises are in seconds.
+/// `FUNCTION INPUT [OUTPUT | fail | unknown | rewind] [CLIENT]`. The promises are in seconds.
 fn verdict_at(
     step_ns: u64,
     model: Model,
@@ -33,6 +33,7 @@ fn verdict_at(
         let process = words.get(3).map_or(100 + id, |word| u64::from(word.as_bytes()[0]));
         let mut operation = Operation::new(id, process, words[0], outcome, moment(2 * id + 1));
         operation.call = Some(moment(2 * id));
+        operation.rewinds = words.get(2) == Some(&"rewind");
         operation.input = json(1).unwrap_or_default();
         operation.output = json(2).unwrap_or_default();
         history.push(&operation)?;
@@ -72,6 +73,8 @@ fn a_set_has_what_was_added() {
             ("add 9; add 10; add 3; read - [3]", "#0 had written it 3 s earlier; lost: 9, 10"),
             ("add 1 unknown; read - [1]; read - []", "#1 had read it 1 s earlier; lost: 1"),
             ("add 1; read - []; read - [1]", "; missed: 1"),
+            ("add 1; read - []; read - [1]; read - []", "; lost: 1; missed: 1"),
+            ("add 1; crash; crash; read - []; read - [1]; add 2; read - [1]", "; missed: 1, 2"),
             ("add 1 fail; read - [1,2]", "although #0 failed; never written: 1, 2"),
             ("read - [1]; add 1", "; never written: 1"),
             ("add 1; read - [1,1]", "; duplicated: 1"),
@@ -103,6 +106,30 @@ fn a_map_has_its_latest_values() {
         &[
             ("write [0,1] unknown; write [0,2]; write [1,3]; read - [0,1]", PASS),
             ("write [0,1]; write [0,2]; read - [0,1]", "; lost: 2 of key 0"),
+            (
+                "write [0,1]; write [0,2]; write [0,3]; read - [0,1]; read - [0,3]",
+                "; missed: 2 of key 0, 3 of key 0",
+            ),
+            (
+                "write [0,1]; write [0,2]; read - [0,1]; write [0,3]; read - [0,3]",
+                "; missed: 2 of key 0",
+            ),
+            (
+                "write [0,1]; write [0,2]; crash; read - [0,1]; write [0,3]; read - [0,3]",
+                "; lost: 2 of key 0",
+            ),
+            (
+                "write [0,1]; write [0,2]; read - [0,1]; read - [0,2]; read - [0,1]",
+                "; lost: 2 of key 0; missed: 2 of key 0",
+            ),
+            (
+                "write [0,1] unknown; write [0,2] unknown; read - [0,2]; read - [0,1]; read - [0,1]",
+                PASS,
+            ),
+            (
+                "write [0,1] unknown; write [0,2] unknown; read - [0,2]; read - [0,1]; read - [0,2]",
+                "; missed: 1 of key 0",
+            ),
             ("write [0,1]; read - [1,1]", "; never written: 1 of key 1"),
         ],
     );
@@ -132,6 +159,11 @@ fn a_weaker_promise_is_measured_and_has_a_limit() {
             assert!(!result(model, stale_limit, lost_limit, text).starts_with(PASS), "{text}");
         }
     }
+    let flips = "write [0,1] unknown; write [0,2] unknown; read - [0,1]; read - [0,2]; crash; read - [0,2]; read - [0,1]";
+    assert!(result(Map, Some(3), None, flips).starts_with(PASS));
+    for (stale, lost) in [(Some(1), None), (None, Some(0))] {
+        assert!(!result(Map, stale, lost, flips).starts_with(PASS));
+    }
     let survived = "add 1; crash; read - [1]; read - []";
     assert!(result(Set, None, Some(9), survived).ends_with("; lost: 1"));
 }
@@ -148,7 +180,7 @@ fn a_counter_is_the_sum_of_its_adds() {
             ("add 5 unknown; read - 5; read - 0", "#1 had read 5; lost: 5"),
             ("add 5 unknown; read - 5; add 1; read - 5", "1 more had been acknowledged; lost: 1"),
             ("add 5 unknown; read - 0; add 1; read - 6", PASS),
-            ("add 5 unknown; read - 2", "no order of the operations between them leads there"),
+            ("add 5 unknown; read - 2", "no order of the operations leads there from 0"),
             ("add 1", "nothing was checked"),
             ("add -1", "from 0 up"),
         ],
@@ -276,12 +308,35 @@ fn consumers_see_each_record_in_order() {
         |records: &str, client: &str| format!(r#"poll - [["poll",{{"0":{records}}}]] {client}"#);
     let sent = [send(0, 7), send(2, 8), send(3, 9)].join(";");
     let all = poll("[[0,7],[2,8],[3,9]]", "a");
+    let whole = r#"read - {"0":[[0,7],[2,8],[3,9]]}"#;
     let after = |rest: &[&str]| format!("{sent};{}", rest.join(";"));
     expect(
         Kafka,
         &[
             (&after(&[&all, &poll("[[2,8]]", "b")]), PASS),
-            (&after(&[&all, "assign - - a", &all]), PASS),
+            (&after(&[&all, "assign [1] - a", "assign [0] - a", &all]), PASS),
+            (&after(&[&all, "assign [0] rewind a", &all]), PASS),
+            (&after(&[&all, "assign [0,1] - a", &all]), "; reordered: 7 of key 0"),
+            (&after(&[&all, "assign [1] fail a", &all]), "; reordered: 7 of key 0"),
+            (&after(&[&all, r#"poll [["poll"]] fail a"#, &all]), "; reordered: 7 of key 0"),
+            (&after(&[&all, "subscribe [0] - a", &all, &all]), PASS),
+            (&after(&[&poll("[[0,7],[2,8]]", "a")]), "to look for them"),
+            (&after(&["assign [0] rewind a", &poll("[[0,7],[2,8]]", "a")]), "; lost: 9 of key 0"),
+            (&after(&[&poll("[[2,8]]", "a"), whole]), PASS),
+            (&after(&[whole, "read [1] {}"]), PASS),
+            (&after(&[whole, "read [0] {}"]), "; lost: 7 of key 0, 8 of key 0, 9 of key 0"),
+            (&after(&[whole, "read - {}", whole]), "; missed: 7 of key 0, 8 of key 0, 9 of key 0"),
+            (
+                &after(&[whole, r#"read - {"0":[[3,9]]}"#]),
+                "; lost: 7 of key 0, 8 of key 0; skipped: 7 of key 0, 8 of key 0",
+            ),
+            (
+                &after(&[
+                    r#"send - [["send",0,[1,5]]] q"#,
+                    &poll("[[0,7],[1,5],[2,8],[3,9]]", "a"),
+                ]),
+                "; reordered: 8 of key 0, 9 of key 0",
+            ),
             (&after(&[&all, &poll("[[2,8]]", "a")]), "; reordered: 8 of key 0"),
             (
                 &after(&[&all, &poll("[[0,7]]", "b"), &poll("[[3,9]]", "b")]),
@@ -291,7 +346,21 @@ fn consumers_see_each_record_in_order() {
             (&after(&[r#"read - {"0":[[0,7],[2,8]]}"#]), "; lost: 9 of key 0"),
             (&after(&[&all, &poll("[[4,9]]", "b")]), "; duplicated: 9 of key 0"),
             (&after(&[&all, &poll("[[4,5]]", "b")]), "; never written: 5 of key 0"),
-            (&after(&[&all, &send(3, 6)]), "; lost: 9 of key 0; reordered: 9 of key 0"),
+            (&after(&[&all, &send(3, 6)]), "; lost: 9 of key 0; reordered: 6 of key 0"),
         ],
     );
+}
+
+/// Each history would take a minute if a read visited all that it lacks.
+#[test]
+fn a_long_broken_history_is_checked_quickly() {
+    let repeated =
+        |pair: &dyn Fn(u64) -> String| (1..=8_000).map(pair).collect::<Vec<_>>().join(";");
+    let map = repeated(&|value| format!("write [0,{value}]; read - [0,1]"));
+    assert!(result(Map, None, None, &map).ends_with("and 7949 more"));
+    assert!(result(Map, Some(99_999), Some(1), &map).starts_with("pass: 7999 stale reads"));
+    let kafka = repeated(&|it| {
+        format!(r#"send - [["send",0,[{it},{it}]]]; poll - [["poll",{{"0":[[1,1],[{it},{it}]]}}]]"#)
+    });
+    assert!(result(Kafka, None, None, &kafka).ends_with("and 7948 more"));
 }

@@ -49,7 +49,7 @@ pub(crate) fn operation(id: usize, record: &Record, workload: &dyn Workload) -> 
             (verb, json!([[verb, key, value]]), json!([[verb, key, [result, value]]]))
         }
         (_, "poll") => (verb, json!([[verb]]), json!([[verb, by_key(result)]])),
-        (Kind::Standard(Model::Kafka), _) => (verb, Value::Null, by_key(result)),
+        (Kind::Standard(Model::Kafka), _) => (verb, argument.clone(), by_key(result)),
         (_, "read" | "dequeue" | "drain" | "acquire") => (verb, Value::Null, result),
         _ => {
             if verb == "cas" && result == false {

@@ -34,7 +34,7 @@ impl Promised {
             self.assume.iter().map(|name| name.parse()).collect::<Result<_, _>>()?;
         promises.stale_reads_ns = self.stale_reads_ns;
         promises.lost_writes_ns = self.lost_writes_ns;
-        if let Some((promise, models)) = promises.misfit(kind.standard()) {
+        if let Some((promise, models)) = promises.misfits(kind.standard()).next() {
             return Err(format!("`{promise}` applies only to {models}"));
         }
         promises.assumptions.push(Assumption::EmptyStart);
@@ -51,11 +51,8 @@ pub(crate) fn counters(used: Tolerated) -> impl Iterator<Item = (String, u64)> {
 
 /// Adds the counters of a verdict to `total`.
 pub(crate) fn add(total: &mut Tolerated, counters: &BTreeMap<String, u64>) {
-    let [stale_reads, lag_ns, lost_writes, lost_age_ns, redeliveries] =
+    let mut used = Tolerated::default();
+    [used.stale_reads, used.lag_ns, used.lost_writes, used.lost_age_ns, used.redeliveries] =
         COUNTERS.map(|name| counters.get(name).copied().unwrap_or(0));
-    total.stale_reads += stale_reads;
-    total.lag_ns = total.lag_ns.max(lag_ns);
-    total.lost_writes += lost_writes;
-    total.lost_age_ns = total.lost_age_ns.max(lost_age_ns);
-    total.redeliveries += redeliveries;
+    total.add(used);
 }

@@ -37,7 +37,7 @@ pub(crate) struct Args {
     /// strong-session- adds the order of each client, and strong- that of real time [default: strict-serializable]
     #[arg(long, value_name = "LEVEL")]
     isolation: Option<Level>,
-    /// For rw-register: what may be assumed about the versions of a key
+    /// For rw-register: what may be assumed about the versions of a key, beyond what the level implies
     #[arg(long, value_delimiter = ',', value_name = "RULE", value_parser = assumptions())]
     assume: Vec<Assumption>,
     /// For map, log, set-full and counter: a read may miss the writes of this many milliseconds before it
@@ -158,14 +158,14 @@ impl Args {
         if workload.is_some() && self.initial.is_some() {
             return Some("--initial applies only to plain registers".to_owned());
         }
-        let (promise, _) = self.promises().misfit(workload)?;
+        let (promise, _) = self.promises().misfits(workload).next()?;
         let flag = if promise.contains('_') {
             promise.replace('_', "-") + "-ms"
         } else {
             promise.to_owned()
         };
         let fits = |model: &&Model| {
-            self.promises().misfit(model.workload()).is_none_or(|(other, _)| other != promise)
+            self.promises().misfits(model.workload()).all(|(other, _)| other != promise)
         };
         let models: Vec<String> =
             Model::value_variants().iter().filter(fits).map(|model| model.name()).collect();

@@ -112,9 +112,19 @@ fn each_event(
 
 /// Converts an operation, which is either a map or a vector `[process type f value]`.
 fn event(operation: Edn, line: u64, function: Option<&str>) -> Result<Event, &'static str> {
-    const NAMES: [&str; 9] =
-        ["process", "type", "f", "value", "error", "key", "time", "commit", "final"];
-    let mut fields: [Edn; 9] = Default::default();
+    const NAMES: [&str; 10] = [
+        "process",
+        "type",
+        "f",
+        "value",
+        "error",
+        "key",
+        "time",
+        "commit",
+        "final",
+        "seek-to-beginning?",
+    ];
+    let mut fields: [Edn; 10] = Default::default();
     match operation {
         Edn::Map(map) => {
             for (name, content) in map {
@@ -127,7 +137,7 @@ fn event(operation: Edn, line: u64, function: Option<&str>) -> Result<Event, &'s
         Edn::List(list) => fields.iter_mut().zip(list).take(5).for_each(|(to, it)| *to = it),
         _ => {}
     }
-    let [process, kind, name, value, error, key, time, commit, is_final] = fields;
+    let [process, kind, name, value, error, key, time, commit, is_final, rewinds] = fields;
     if process == Edn::Nil {
         return Err(":process is missing");
     }
@@ -141,6 +151,7 @@ fn event(operation: Edn, line: u64, function: Option<&str>) -> Result<Event, &'s
     let error = (error != Edn::Nil).then(|| error.to_string());
     let mut event = Event::new(line, process, kind, name, value).with_key(key).with_time(&time);
     event.commit = if let Edn::Number(position) = commit { Some(position) } else { None };
-    event.is_final = matches!(&is_final, Edn::Symbol(word) if &**word == "true");
+    [event.is_final, event.rewinds] =
+        [is_final, rewinds].map(|flag| matches!(flag, Edn::Symbol(word) if &*word == "true"));
     Ok(event.with_error(error.as_deref()))
 }

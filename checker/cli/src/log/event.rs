@@ -24,6 +24,8 @@ pub(crate) struct Event {
     pub(crate) commit: Option<i64>,
     /// `:final`, which marks the reads after the recovery.
     pub(crate) is_final: bool,
+    /// `:seek-to-beginning?` of Kafka's `assign`.
+    pub(crate) rewinds: bool,
 }
 
 impl Event {
@@ -39,6 +41,7 @@ impl Event {
             has_other_error: false,
             commit: None,
             is_final: false,
+            rewinds: false,
         }
     }
 

@@ -6,7 +6,7 @@ use std::sync::OnceLock;
 use mettle_checker::display::{abridged, row::Row};
 use mettle_checker::history::{self, Op};
 use mettle_checker::{Check, Figures, Report, Skipped, Verdict, sufficient};
-use mettle_workloads::{History, INITIAL_STATE, Model, Moment, Operation, Outcome, Promises};
+use mettle_workloads::{History, INITIAL_STATE, Moment, Operation, Outcome, Promises};
 use serde_json::Value;
 
 use super::pairs::{FIRST_NAMED_PROCESS, SHOWN, refusal};
@@ -44,7 +44,7 @@ impl Reader {
     pub(crate) fn new(settings: &Settings) -> Option<Reader> {
         Some(Reader {
             model: settings.model?,
-            history: History::new(settings.workload()?),
+            history: History::of_jepsen(settings.workload()?),
             figures: Figures::default(),
             rows: Vec::new(),
             open: BTreeMap::new(),
@@ -96,13 +96,15 @@ impl Reader {
             open.push((event, at));
             return Ok(());
         }
+        // Elle ignores `:f`, so a transaction may have any name.
+        let has_steps = is_transactional && matches!(event.value, Edn::List(_));
         match open.pop() {
             Some((call, _)) if call.name != event.name => Err(refusal(
                 &event,
                 "a completion that does not match its invocation",
                 "a process is sequential",
             )),
-            None if event.kind == Kind::Info && (!is_transactional || &*event.name != "txn") => {
+            None if event.kind == Kind::Info && !has_steps => {
                 self.skipped += 1;
                 Ok(())
             }
@@ -128,6 +130,7 @@ impl Reader {
         let mut operation = Operation::new(first.line, process, &first.name, outcome, *ended);
         operation.commit = last.commit;
         operation.is_final = first.is_final || last.is_final;
+        operation.rewinds = first.rewinds || last.rewinds;
         if let Some((call, at)) = call {
             operation.call = Some(at);
             // The completion of a transaction has all its steps.
@@ -136,13 +139,7 @@ impl Reader {
             }
         }
         operation.output = end.map_or(Value::Null, |(end, _)| end.value.into_json());
-        let is_keyed = operation.function == "read" && operation.input.is_array();
-        let pushed = if is_keyed && self.history.model() != Model::Map {
-            Err("this model has no keys, so check each key of jepsen.independent by itself"
-                .to_owned())
-        } else {
-            self.history.push(&operation)
-        };
+        let pushed = self.history.push(&operation);
         let remedy = || format!("check that the history is one of --model {}", self.model.name());
         pushed.map_err(|cause| Refusal { line, cause, remedy: remedy() })?;
         self.rows.extend((!self.is_transactional()).then(|| row_of(&operation)));
@@ -238,8 +235,8 @@ impl Workload {
 
     /// Returns the rows of the transactions.
     pub(super) fn rows(&self) -> Vec<Row> {
-        let Some(history) = self.history.transactions() else { return Vec::new() };
-        let mut rows: Vec<Row> = history
+        let mut rows: Vec<Row> = self
+            .history
             .transactions()
             .map(|(head, steps, writes)| {
                 let span = [head.call.unwrap_or(head.end), head.end];

@@ -1,6 +1,6 @@
 //! Tests `mettle-check` on the models that need no search. Their rules have tests in their own crates.
 
-use crate::run_binary::{directory, edn, expect, expect_of, sequential};
+use crate::run_binary::{directory, edn, expect, expect_of, run, sequential};
 
 fn write_skew() -> String {
     edn("0 invoke txn [[:r 1 nil] [:append 2 7]]; 1 invoke txn [[:r 2 nil] [:append 1 8]]; \
@@ -18,11 +18,75 @@ fn a_cycle_is_explained_at_the_levels_that_forbid_it() {
 }
 
 #[test]
-fn an_assumption_applies_only_when_it_is_given() {
+fn an_assumption_applies_if_it_is_given_or_the_level_implies_it() {
     let text = sequential("txn [[:w 1 1]]; txn [[:w 1 2]]; txn [[:r 1 nil]] -> [[:r 1 1]]");
-    expect_of("assumed", &text, &["--model", "rw-register"], 0, "legal");
-    let flags = ["--model", "rw-register", "--assume", "linearizable-keys"];
-    expect_of("assumed", &text, &flags, 1, "broken");
+    expect_of("assumed", &text, &["--model", "rw-register"], 1, "(stale read)");
+    let flags =
+        ["--model", "rw-register", "--isolation", "serializable", "--assume", "linearizable-keys"];
+    expect_of("assumed", &text, &flags[..4], 0, "legal");
+    expect_of("assumed", &text, &flags, 1, "cyclic-versions");
+    let flags = [&["--model", "list-append"], &flags[2..]].concat();
+    expect_of("assumed", &text, &flags, 4, "--assume needs --model rw-register;");
+}
+
+#[test]
+fn a_transaction_may_have_any_name() {
+    let text = edn("0 invoke write [[:w 3 1]]; 0 ok write [[:w 3 1]]; \
+         1 invoke read [[:r 3 nil] [:r 4 nil]]; 1 info read [[:r 3 nil] [:r 4 nil]]; \
+         3 info write [[:w 4 1]]; \
+         2 invoke read [[:r 3 nil] [:r 4 nil]]; 2 ok read [[:r 3 1] [:r 4 1]]");
+    let flags = ["--model", "rw-register", "--assume", "empty-start"];
+    expect_of("named", &text, &flags, 0, "legal");
+    expect_of("named", &text.replace("[:r 3 1]", "[:r 3 nil]"), &flags, 1, "(stale read)");
+}
+
+#[test]
+fn each_independent_key_is_checked_by_itself() {
+    for (model, write, read, right, wrong) in [
+        ("set-full", "add [K 1]", "read [K nil]", "#{1}", "#{}"),
+        ("log", "append [K 1]", "read [K nil]", "[1]", "[]"),
+        ("counter", "add [K 1]", "read [K nil]", "1", "2"),
+        ("total-queue", "enqueue [K 1]", "drain [K nil]", "[1]", "[]"),
+        (
+            "list-append",
+            "txn [K [[:append 0 1]]]",
+            "txn [K [[:r 0 nil]]]",
+            "[[:r 0 [1]]]",
+            "[[:r 0 []]]",
+        ),
+        (
+            "kafka",
+            "send [K [[:send 0 1]]]",
+            "poll [K [[:poll]]]",
+            "[[:poll {0 [[0 1]]}]]",
+            "[[:poll {0 [[0 2]]}]]",
+        ),
+    ] {
+        for (last, code, words) in [(right, 0, "legal"), (wrong, 1, "1 of 2 keys is broken: 8")] {
+            let of = |key, result| format!("{write}; {read} -> [K {result}]").replace('K', key);
+            let text = sequential(&format!("{}; {}", of("7", right), of("8", last)));
+            let (found, output) =
+                run(&directory("independent", &[("h", &text)]).join("h"), &["--model", model]);
+            let output = output.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(found == code && output.contains(words), "{model}: {output}");
+        }
+    }
+    let set = |text, code, words| {
+        expect_of("pairs", &sequential(text), &["--model", "set-full"], code, words);
+    };
+    set("add [7 1]; read nil -> #{[7 1]}", 0, "legal");
+    set("add [7 1]; add [8 1]; read [7 nil] -> [7 #{1}]", 3, "no read succeeded");
+    set("read [7 nil] -> [7 #{}]; add 1", 4, "has no key");
+    set("read [7 nil] -> [8 #{}]", 4, "lacks the key");
+}
+
+#[test]
+fn an_assign_keeps_the_position_unless_it_seeks() {
+    let poll = "poll [[:poll]] -> [[:poll {4 [[0 1]]}]]";
+    let text = sequential(&format!("send [[:send 4 1]]; {poll}; assign [4 5]; {poll}"));
+    expect_of("assign", &text, &["--model", "kafka"], 1, "out of order");
+    let text = text.replace("[4 5]", "[4 5], :seek-to-beginning? true");
+    expect_of("assign", &text, &["--model", "kafka"], 0, "legal");
 }
 
 #[test]

@@ -45,9 +45,10 @@ pub(crate) fn compare<S: Specification>(name: &str, specification: &S, seeds: u6
         let size = Size { clients: 1 + random.index(3), operations: 3 + random.index(6) };
         let damage = Damage::ALL.get(random.index(Damage::ALL.len() + 1)).copied();
         let history = system::run(specification, random, size, damage);
-        let rejection = match check(specification, &history) {
-            Ok(verdict) => verdict.violation.map(|violation| violation.reason),
-            Err(error) => Some(error),
+        let rejection = match specification.other_check(&history) {
+            Some(passes) => (!passes).then(|| "it is not linearizable".to_owned()),
+            None => check(specification, &history)
+                .map_or_else(Some, |verdict| verdict.violation.map(|violation| violation.reason)),
         };
         if is_legal(specification, &history) {
             legal += 1;

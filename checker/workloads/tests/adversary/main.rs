@@ -7,6 +7,7 @@
 #![cfg(test)]
 
 mod comparison;
+mod linearization;
 mod random;
 mod search;
 mod specification;
@@ -14,7 +15,12 @@ mod system;
 
 mod bank;
 mod counter;
+mod kafka;
 mod lock;
+mod log;
 mod long_histories;
+mod map;
 mod queue;
 mod set;
+mod transactions;
+mod weak_promises;

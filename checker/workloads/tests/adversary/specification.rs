@@ -15,6 +15,11 @@ pub(crate) trait Specification {
     /// Returns the empty history of the check under test.
     fn history(&self) -> History;
 
+    /// Returns whether a history passes, if the check under test is not that of [`history`](Self::history).
+    fn other_check(&self, _history: &[Operation]) -> Option<bool> {
+        None
+    }
+
     fn promises(&self) -> Promises {
         Promises::default()
     }
