@@ -11,8 +11,8 @@ use mettle_world::member::Member;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::Run;
 use super::lanes::client_host;
+use super::{Run, State};
 use crate::history::{Impossible, Reply, TEXT_CHARS, quote, verb_and_argument};
 use crate::models::{log, map, register};
 use crate::system::{Caller, Rotation, TIMED_OUT, TimeLeft};
@@ -113,6 +113,20 @@ impl Run {
             }
         };
         self.abandon(state, format!("the client {host} printed `{}`: {problem}", quote(line)));
+    }
+
+    /// Ends the run without a verdict if a client's program has ended before any has answered. Returns whether it has.
+    pub(super) fn client_cannot_start(&self, state: &mut State, host: Host, reason: &str) -> bool {
+        let Some(clients) = self.system.client_programs() else { return false };
+        let is_at_start = state.mailboxes.contains_key(&host)
+            && !state.mailboxes.values().any(|mailbox| mailbox.has_printed);
+        if is_at_start {
+            let command = quote(&clients.program.command.join(" "));
+            let problem = format!("the client cannot start: `{command}` {}", quote(reason));
+            self.abandon(state, problem);
+            state.quoted = Some(host);
+        }
+        is_at_start
     }
 
     fn note_reads(&self, host: Host) {

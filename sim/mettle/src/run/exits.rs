@@ -76,14 +76,7 @@ impl Run {
         let no_panic = |reason: &str| violation(NO_PANIC, at_ns, None, format!("{host} {reason}"));
         let mut panic = backtrace.is_some().then(|| no_panic(&reason));
         let Some(member) = host.member() else {
-            // A client that has finished its lane gives no reason. Nothing restarts any other.
-            if !reason.is_empty() && state.findings.is_empty() {
-                let finding = self.client_failure(state, host, &reason, panic);
-                state.findings.push(finding);
-                state.stacks.panic = backtrace;
-                state.quoted = state.mailboxes.contains_key(&host).then_some(host);
-            }
-            return;
+            return self.client_ended(state, host, &reason, panic, backtrace);
         };
         let node = state.node(member);
         node.has_finished = self.system.rules.waived.contains(NO_EXIT)
@@ -143,6 +136,27 @@ impl Run {
         } else {
             FatalMessage { ending: Ending::Exit, ..message }
         }
+    }
+
+    fn client_ended(
+        &self,
+        state: &mut State,
+        host: Host,
+        reason: &str,
+        panic: Option<Finding>,
+        backtrace: Option<Arc<Backtrace>>,
+    ) {
+        // A client that has finished its lane gives no reason. Nothing restarts any other.
+        if reason.is_empty()
+            || !state.findings.is_empty()
+            || self.client_cannot_start(state, host, reason)
+        {
+            return;
+        }
+        let finding = self.client_failure(state, host, reason, panic);
+        state.findings.push(finding);
+        state.stacks.panic = backtrace;
+        state.quoted = state.mailboxes.contains_key(&host).then_some(host);
     }
 
     fn client_failure(

@@ -7,6 +7,7 @@
 //! | `sequence` | finds one of several simulations in a test |
 //! | `sweep`, `seed_runs` | run seeds and crash points, with the driver of `mettle-sweep` |
 //! | `sweep_command` | the commands `sweep` and `merge` |
+//! | `start` | tells a mistake in a system file from a failure |
 //! | `cause`, `groups` | tell failures apart, and report one of each group |
 //! | `profile` | tries a failure on the journalled file system |
 //! | `replay` | repeats a run, and stops it or serves gdb |
@@ -37,6 +38,7 @@ mod seed_runs;
 mod sequence;
 mod shrink;
 mod standalone;
+mod start;
 mod summary;
 mod sweep;
 mod sweep_command;

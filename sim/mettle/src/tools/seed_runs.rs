@@ -99,7 +99,7 @@ impl<'a> SeedRuns<'a> {
         let mut run = || {
             let judged = runner.run_and_add(&job, &mut cost)?;
             files = self.files(&judged);
-            Ok(judged.verdict)
+            Ok(runner.require_start(&job.plan, judged)?.verdict)
         };
         let verdict = run().and_then(|verdict| {
             let differs = verdict.verdict == Status::Pass

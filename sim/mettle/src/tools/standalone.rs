@@ -144,7 +144,7 @@ impl Runner {
         mettle_output::report::check(&report).map_err(Problem::error)?;
         // A directory must have a file of Mettle's to be hidden from the run, as it will be from the next.
         write_program(&self.directory, &self.program).map_err(Problem::error)?;
-        let judged = self.report(plan, &report)?;
+        let judged = self.require_start(&plan, self.report(plan.clone(), &report)?)?;
         let Some(finding) = judged.verdict.findings.first() else {
             let mut summary = Summary::new(self)?;
             summary.add(&judged.verdict);

@@ -51,7 +51,10 @@ impl Review for Reviewer<'_> {
             .then(|| format!("never reached: {}", unreached.join(", ")));
         Remarks {
             objections: self.objection().into_iter().collect(),
-            lines: self.passed.not_drawn().into_iter().chain(unreached).collect(),
+            lines: [self.passed.not_tested(), self.passed.not_drawn(), unreached]
+                .into_iter()
+                .flatten()
+                .collect(),
             sections: table_sections(&summary.coverage),
         }
     }

@@ -134,7 +134,11 @@ impl Machine for Lease {
 }
 
 #[derive(Default)]
-struct Records(Vec<[u64; 3]>);
+struct Records {
+    all: Vec<[u64; 3]>,
+    /// How many each consumer, which is a thread, has polled.
+    polled: Vec<(ThreadId, usize)>,
+}
 
 impl Machine for Records {
     type Model = kafka::Kafka;
@@ -142,14 +146,18 @@ impl Machine for Records {
     fn apply(&mut self, op: kafka::Op, has_bug: bool) -> kafka::Reply {
         match op {
             kafka::Op::Send(key, value) => {
-                self.0.extend((!has_bug).then_some([key, value, value]));
-                kafka::Reply::Offset(value)
+                let offset = self.all.len() as u64;
+                self.all.extend((!has_bug).then_some([key, offset, value]));
+                kafka::Reply::Offset(offset)
             }
-            kafka::Op::Poll(_) => kafka::Reply::Records(Vec::new()),
-            _ => {
-                self.0.sort_unstable();
-                kafka::Reply::Records(self.0.clone())
+            kafka::Op::Poll(_) => {
+                let consumer = std::thread::current().id();
+                let last = self.polled.iter().rfind(|(thread, _)| *thread == consumer);
+                let records = self.all[last.map_or(0, |(_, count)| *count)..].to_vec();
+                self.polled.push((consumer, self.all.len()));
+                kafka::Reply::Records(records)
             }
+            _ => kafka::Reply::Records(self.all.clone()),
         }
     }
 }
@@ -230,7 +238,7 @@ fn a_lock_has_one_holder() {
 
 #[test]
 fn a_log_with_offsets_keeps_its_records() {
-    only_the_bug_fails::<Records>(&["nobody read it"]);
+    only_the_bug_fails::<Records>(&["offset"]);
 }
 
 #[test]

@@ -73,5 +73,5 @@ fn a_hold_excuses_only_its_own_delay() {
     // The limit is 3 s.
     project.prints("run s.toml --set ms=2970", 0, &[HELD_THREAD.name]);
     assert_has(&project.report("index.html"), &["holds thread 2"]);
-    project.prints("run s.toml --set ms=3100", 1, &["m1 is not ready"]);
+    project.prints("run s.toml --set ms=3100", 4, &["m1 is not ready"]);
 }

@@ -7,6 +7,7 @@ extern crate mettle_testing;
 mod commands;
 mod debugger;
 mod engines;
+mod evidence;
 mod failures;
 mod first_steps;
 mod holds;
@@ -20,6 +21,7 @@ mod redis;
 mod support;
 mod surroundings;
 mod system_files;
+mod toy;
 
 fn main() -> std::process::ExitCode {
     mettle_testing::main()

@@ -189,7 +189,7 @@ fn a_sweep_without_seeds_runs_for_a_minute_and_prints_their_range() {
 
 #[test(needs(PTRACE))]
 fn a_script_passes_by_its_exit_code() {
-    for (phase, code) in [("setup", 1), ("traffic", 1), ("final", 1)] {
+    for (phase, code) in [("setup", 4), ("traffic", 1), ("final", 1)] {
         let script = shell(&format!("[[script]]\nphase = '{phase}'"), "echo oops; exit 3");
         run(phase, &[IDLE, &script], code, &["exited with code 3", "oops"]);
     }
@@ -197,10 +197,10 @@ fn a_script_passes_by_its_exit_code() {
 }
 
 #[test(needs(PTRACE))]
-fn a_node_that_cannot_start_or_is_never_ready_fails_with_its_output() {
-    run("exit", &[&shell("[[role]]", "echo oops; exit 1")], 1, &["code 1", "oops"]);
+fn a_node_that_cannot_start_or_is_never_ready_is_a_mistake_in_the_setup() {
+    run("exit", &[&shell("[[role]]", "echo oops; exit 1")], 4, &["code 1", "oops"]);
     let silent = shell("[[role]]\nready.port = 80", "echo oops; sleep 99");
-    run("unready", &[&silent], 1, &["m1 is not ready", "port 80", "oops"]);
+    run("unready", &[&silent], 4, &["m1 is not ready", "port 80", "oops"]);
 }
 
 #[test(needs(PTRACE))]
