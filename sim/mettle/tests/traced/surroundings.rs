@@ -60,7 +60,7 @@ fn no_output_replaces_a_file_of_the_user() {
     }
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_second_sweep_replaces_the_first_and_sees_none_of_its_files() {
     let project = mounted("twice", "echo files: $(ls -A /app).; false");
     let outputs = "--junit junit --nightly nights --keep-going";
@@ -70,7 +70,7 @@ fn a_second_sweep_replaces_the_first_and_sees_none_of_its_files() {
     project.prints("merge kept --junit kept", 4, &["will not replace kept"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_checkpoint_and_a_merge_refuse_another_program() {
     let project = checked_by("resumed", "true");
     let shard = |number| format!("{SWEEP} --shard {number}/2 --checkpoint {number}");
@@ -87,7 +87,7 @@ fn a_checkpoint_and_a_merge_refuse_another_program() {
     project.prints("merge 1 2", 4, &["another program: check.sh differs"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_checkpoint_refuses_a_new_file_only_if_a_run_reads_it() {
     let project = mounted("added", "cat /app/*.conf; true");
     let sweep = format!("{SWEEP} --checkpoint kept");
@@ -98,7 +98,7 @@ fn a_checkpoint_refuses_a_new_file_only_if_a_run_reads_it() {
     project.prints(&sweep, 4, &["it now reads new.conf"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn fresh_seeds_are_named_and_a_checkpoint_keeps_them() {
     let project = checked_by("fresh", "true");
     let sweep = format!("{SWEEP} --fresh --checkpoint kept");
@@ -106,7 +106,7 @@ fn fresh_seeds_are_named_and_a_checkpoint_keeps_them() {
     project.prints(&sweep, 0, &["2 runs already done"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_report_runs_the_copy_that_it_is_in() {
     let project = checked_by("original", "false");
     project.prints("run s.toml", 1, &[]);
@@ -173,7 +173,7 @@ fn cached_bytecode_is_valid_in_a_run_only_if_it_really_is() {
     project.prints(&format!("replay {REPORT}"), 1, &["these files differ", "a.py"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn an_argument_stands_for_a_file_only_if_the_program_expects_one() {
     for (word, contents, work, printed) in [
         ("store.db", "old", "echo new >$0; cat $0", "store.db: new"),
