@@ -94,6 +94,15 @@ impl Checked {
             .collect()
     }
 
+    /// Returns the names of the checks that had no case. They have not passed.
+    pub(crate) fn not_tested(&self) -> Vec<&'static str> {
+        let checks = self.outcome.iter().flat_map(|(_, examination)| &examination.report.checks);
+        checks
+            .filter(|it| it.examined == 0 && it.verdict == Verdict::Legal)
+            .map(|it| it.name)
+            .collect()
+    }
+
     /// Returns the exit status for this result.
     pub(crate) fn exit(&self) -> Exit {
         match self.outcome.as_ref().map(|(_, it)| &it.report.verdict) {

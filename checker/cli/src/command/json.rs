@@ -14,7 +14,9 @@ use super::checked::Checked;
 struct Line<'a> {
     file: &'a str,
     #[serde(flatten)]
-    report: &'a Report,
+    report: Report,
+    /// The checks that had no case, which the report omits.
+    not_tested: Vec<&'static str>,
     /// What was checked only in part.
     not_checked: &'a Skipped,
     /// How often each excuse was used.
@@ -56,9 +58,12 @@ pub(crate) fn line(judged: &Checked) -> String {
         Ok((recording, Examination { report, skipped, .. })) => {
             let model =
                 if let Recording::Log(log) = recording { Some(log.model.name()) } else { None };
+            let (mut report, not_tested) = (report.clone(), judged.not_tested());
+            report.checks.retain(|check| !not_tested.contains(&check.name));
             serde_json::to_string(&Line {
                 file,
                 report,
+                not_tested,
                 skipped: recording.skipped(),
                 not_checked: skipped,
                 excuses: skipped.excuses().collect(),

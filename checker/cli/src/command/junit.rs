@@ -47,8 +47,11 @@ impl Junit {
                     .collect();
                 self.skipped
                     .extend((!lines.is_empty()).then(|| (checked.file.clone(), lines.join("\n"))));
-                self.cases
-                    .extend(report.checks.iter().map(|it| case(it.name, status(&it.verdict))));
+                let not_tested = checked.not_tested();
+                self.cases.extend(report.checks.iter().map(|it| {
+                    let is_skipped = not_tested.contains(&it.name);
+                    case(it.name, if is_skipped { Status::Skipped } else { status(&it.verdict) })
+                }));
             }
         }
     }

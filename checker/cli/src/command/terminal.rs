@@ -46,12 +46,30 @@ pub(crate) fn page(judged: &Checked) -> Vec<(Style, String)> {
         let tolerated = judged.workload().map(|verdict| verdict.tolerated.to_string());
         let tolerated = tolerated.filter(|line| !line.is_empty());
         parts.extend(tolerated.map(|line| (Style::new(), format!("  allowed: {line}\n"))));
+        parts.extend(not_tested(judged, report).map(|lines| (Style::new(), lines)));
         let not_checked = judged.not_checked().into_iter();
         parts.extend(not_checked.map(|line| (Style::new(), format!("  not checked: {line}\n"))));
         let excuses = mettle_excuses::listed(skipped.excuses());
         parts.extend(excuses.map(|line| (Style::new(), format!("  excused: {line}\n"))));
     }
     parts
+}
+
+/// Names the checks of a legal history that had no case, and a whole family as in `watch.*`.
+fn not_tested(judged: &Checked, report: &Report) -> Option<String> {
+    let untested = judged.not_tested();
+    let is_tested = |family: &str| {
+        report.checks.iter().any(|it| it.name.starts_with(family) && !untested.contains(&it.name))
+    };
+    let shorten = |name: &&str| match name.split_once('.') {
+        Some((family, _)) if !is_tested(family) => format!("{family}.*"),
+        _ => (*name).to_owned(),
+    };
+    let mut names: Vec<String> = untested.iter().map(shorten).collect();
+    names.dedup();
+    let lines = folded(&format!("not tested: {}", names.join(", ")), WIDTH - 2);
+    (report.verdict == Verdict::Legal && !names.is_empty())
+        .then(|| format!("  {}\n", lines.join("\n    ")))
 }
 
 fn finding(recording: &Recording, report: &Report) -> String {

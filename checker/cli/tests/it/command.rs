@@ -233,6 +233,22 @@ fn standard_input_and_pipes() {
 }
 
 #[test]
+fn a_check_without_a_case_is_not_tested() {
+    let bytes = recorded().write_to(Vec::new()).expect("writing to memory cannot fail");
+    let (history, xml) = (file("untested.ndjson", &bytes), dir().join("untested.xml"));
+    let (_, text, _) = mettle_check(&[&history, "--junit", &xml.display().to_string()]);
+    let (_, line, _) = mettle_check(&[&history, "--json"]);
+    let json: serde_json::Value = serde_json::from_str(&line).expect("valid JSON");
+    let [checks, untested] =
+        ["checks", "not_tested"].map(|key| json[key].as_array().expect("a list"));
+    assert!(checks.iter().all(|check| check["examined"] != 0), "{line}");
+    assert!(untested.contains(&"watch.is_create".into()), "{line}");
+    assert!(text.contains("not tested: ") && text.contains("watch.is_create"), "{text}");
+    let xml = std::fs::read_to_string(xml).expect("test file I/O succeeds");
+    assert_eq!(xml.matches("<skipped").count(), untested.len(), "{xml}");
+}
+
+#[test]
 fn junit_has_a_case_for_each_history_and_check() {
     let good = file(
         "junit-good.ndjson",
