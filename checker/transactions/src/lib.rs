@@ -2,7 +2,8 @@
 //!
 //! No value is written twice to one key, so each read names the writers that it depends on. The check builds Adya's
 //! graph of those dependencies, and looks for the cycles that a level forbids. The method is that of Elle (Kingsbury and
-//! Alvaro, VLDB 2020). Every anomaly that it reports is real, but a history may have one that its reads do not reveal.
+//! Alvaro, VLDB 2020). It also infers the order of versions that the level demands. Every anomaly that it reports is
+//! real, but it may miss one that only a search through those orders would show.
 //!
 //! ```
 //! use mettle_transactions::{History, Model, Options, Outcome, Step, Transaction, check};

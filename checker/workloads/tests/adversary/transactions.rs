@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 use crate::comparison::compare_with_search;
 use crate::random::Random;
 use crate::specification::{Request, Specification, change};
+use crate::system::{self, Size};
 
 const KEYS: usize = 2;
 
@@ -67,3 +68,24 @@ impl Specification for Transactions {
 
 compare_with_search!(list_append, Transactions(Model::ListAppend));
 compare_with_search!(rw_register, Transactions(Model::RwRegister));
+
+/// The order of versions is inferred within a window, which tiny histories never leave.
+#[test]
+fn long_legal_histories_pass() {
+    for (seed, clients) in [(0, 2), (1, 5), (2, 40)] {
+        let specification = Transactions(Model::RwRegister);
+        let size = Size { clients, operations: 500 };
+        let mut history = specification.history();
+        for operation in system::run(&specification, &mut Random(seed), size, None) {
+            history.push(&operation).unwrap();
+        }
+        for level in
+            ["consistent-view", "snapshot-isolation", "serializable", "strict-serializable"]
+        {
+            let mut promises = specification.promises();
+            promises.isolation = level.parse().ok();
+            let verdict = history.check(&promises);
+            assert!(verdict.violation.is_none() && verdict.doubt.is_none(), "{level}: {verdict:?}");
+        }
+    }
+}

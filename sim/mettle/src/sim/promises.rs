@@ -15,8 +15,8 @@ impl Sim {
         self
     }
 
-    /// Lets the check of registers assume an order of their versions: `wfr-keys`, `sequential-keys`,
-    /// `linearizable-keys` or `commit-order`.
+    /// Lets the check of registers assume an order of their versions that the level does not imply: `wfr-keys`,
+    /// `sequential-keys`, `linearizable-keys` or `commit-order`.
     pub fn assume(mut self, assumption: &str) -> Sim {
         self.0.system.rules.promises.assume.push(assumption.to_owned());
         self
