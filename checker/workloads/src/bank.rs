@@ -185,7 +185,8 @@ impl Bank {
         let audit = ledger::audit(&book, STEPS_PER_READ);
         verdict.violation = audit.gap.map(|gap| self.unexplained_read(&book, &gap));
         verdict.skip(UNDECIDED, audit.undecided);
-        if audit.may_have_gone_back {
+        if let Some(read) = audit.suspect {
+            verdict.doubted = vec![book.reads[read].span.id];
             verdict.doubt = Some(
                 "a read shows earlier balances, as if transfers were lost, but so many are of unknown outcome that \
                  some of them may have led there",

@@ -4,7 +4,7 @@
 //! promise, it must also follow from the other reads by whole increments, as the reads of a bank do.
 
 use crate::check::Check;
-use crate::ledger::{self, Balances, Book, Cause, Transfer};
+use crate::ledger::{self, Balances, Book, Transfer};
 use crate::operation::Span;
 use crate::promises::Tolerance;
 use crate::verdict::UNREAD;
@@ -164,7 +164,12 @@ impl Counter {
         tolerated
     }
 
-    fn too_low(&self, index: usize, bounds: &[Bound], acknowledged: &Sums) -> Violation {
+    fn too_low(
+        &self,
+        index: usize,
+        bounds: &[Bound],
+        [acknowledged, attempted]: [&Sums; 2],
+    ) -> Violation {
         let ((read, value), Bound { read: base, least }) = (self.reads[index], bounds[index]);
         let proof = match base {
             None => format!("{least} had been acknowledged"),
@@ -177,11 +182,22 @@ impl Counter {
                 )
             }
         };
-        let is_complete = |((later, value), bound): (&(Span, i128), &Bound)| {
-            read.end < later.call && bound.least.max(least) <= *value
+        // A later read has surely caught up if it also has each add that may have made up for a loss.
+        let in_progress =
+            self.adds.iter().filter(|(add, _)| add.may_precede(read.call) && read.call < add.end);
+        let extra = in_progress.map(|add| add.1).sum::<i128>() - attempted.total_before(read.call);
+        let later = self.reads.iter().zip(bounds).filter(|((later, _), _)| read.end < later.call);
+        let has_all = |(later, value): &(Span, i128)| {
+            (least + extra).min(0) + attempted.total_before(later.end) <= *value
         };
-        let is_stale = self.reads.iter().zip(bounds).any(is_complete);
-        let ending = if is_stale { "the read is stale, and missed" } else { "lost" };
+        let last = later.clone().max_by_key(|((later, _), _)| later.call);
+        let ending = if later.clone().any(|(later, _)| has_all(later)) {
+            "the read is stale, and missed"
+        } else if last.is_none_or(|((_, value), bound)| *value < bound.least) {
+            "lost"
+        } else {
+            "lost, or missed by a stale read"
+        };
         let reason = format!(
             "a counter is too low: #{} read {value}, but {proof}; {ending}: {}",
             read.id,
@@ -200,7 +216,7 @@ impl Counter {
         self.reads.iter().enumerate().find_map(|(index, (read, value))| {
             let most = attempted.total_before(read.end);
             if *value <= most {
-                return (*value < bounds[index].least).then(|| self.too_low(index, bounds, acknowledged));
+                return (*value < bounds[index].least).then(|| self.too_low(index, bounds, [acknowledged, &attempted]));
             }
             let reason = format!(
                 "a counter is too high: #{} read {value}, but only {most} had been attempted; duplicated or never \
@@ -230,13 +246,9 @@ impl Counter {
             let [old, new] = [first, second].map(|it| it.balances.get(&0).copied().unwrap_or(0));
             let earlier = (gap.from > 0).then_some(first.span.id);
             let before = earlier.map_or("0".to_owned(), |id| format!("#{id}, which read {old}"));
-            let ending = match gap.cause {
-                Cause::Stale(_) => "; the read may be stale",
-                Cause::Lost | Cause::Other => "",
-            };
             let reason = format!(
                 "a counter is wrong: #{} read {new}, but no order of the operations leads there from \
-                 {before}{ending}",
+                 {before}",
                 second.span.id
             );
             Violation::new(reason, [second.span.id].into_iter().chain(earlier).collect())

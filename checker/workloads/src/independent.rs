@@ -106,7 +106,9 @@ impl Check for Independent {
             broken.extend(verdict.violation.is_some().then(|| key.clone()));
             undecided += usize::from(verdict.violation.is_none() && verdict.doubt.is_some());
             all.violation = all.violation.or(verdict.violation);
-            all.doubt = all.doubt.or(verdict.doubt);
+            if all.doubt.is_none() {
+                (all.doubt, all.doubted) = (verdict.doubt, verdict.doubted);
+            }
             all.tolerated.add(verdict.tolerated);
             for (what, number) in verdict.not_checked {
                 *not_checked.entry(what).or_default() += number;

@@ -53,9 +53,12 @@ impl Queue {
                 "missing values that operations of unknown outcome may have taken",
                 missing.len(),
             );
-            verdict.doubt = unexplained().next().map(|_| {
-                "acknowledged values are missing, and only a drain of unknown outcome can have taken them"
-            });
+            if let Some((_, first)) = unexplained().next() {
+                verdict.doubt = Some(
+                    "acknowledged values are missing, and only a drain of unknown outcome can have taken them",
+                );
+                verdict.doubted = vec![first.drain.id, first.enqueue.id];
+            }
             return;
         };
         let doubt = match takers(&missing[last].drain) {

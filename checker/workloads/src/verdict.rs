@@ -20,6 +20,8 @@ pub struct Verdict {
     pub violation: Option<Violation>,
     /// Why a history without a violation does not pass.
     pub doubt: Option<&'static str>,
+    /// The ids of the operations that cause the doubt, if any do.
+    pub doubted: Vec<u64>,
     /// What the promises have allowed.
     pub tolerated: Tolerated,
     /// What was not checked, and how often.

@@ -46,8 +46,9 @@ pub(crate) fn check(
             let ids = violation.evidence.iter().map(|id| *id as usize).collect();
             finding(name, Status::Broken, violation.reason.clone(), records, ids)
         });
+        let doubted = verdict.doubted.iter().map(|id| *id as usize).collect();
         let doubt =
-            |doubt: &str| finding(name, Status::Unknown, doubt.to_owned(), records, Vec::new());
+            |doubt: &str| finding(name, Status::Unknown, doubt.to_owned(), records, doubted);
         return (violation.or(verdict.doubt.map(doubt)).into_iter().collect(), verdict);
     }
     let crashes = Crashes { times: traffic.crashes.clone(), end_calls: system.is_engine() };

@@ -258,7 +258,7 @@ impl Workload {
             (Some(violation), _) => {
                 Verdict::broken(name, violation.reason.clone(), violation.evidence.clone())
             }
-            (None, Some(doubt)) => Verdict::unknown(name, doubt.to_owned(), Vec::new()),
+            (None, Some(doubt)) => Verdict::unknown(name, doubt.to_owned(), found.doubted.clone()),
             (None, None) => sufficient(&self.figures),
         };
         let check = Check {

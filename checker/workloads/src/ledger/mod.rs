@@ -20,6 +20,8 @@ use walk::Walk;
 const TIERS: [(usize, usize); 7] = [(0, 0), (4, 4), (500, 1), (12, 12), (64, 2), (20, 20), (40, 3)];
 /// How many steps either kind of walk may save up.
 const STEPS_MAX: usize = 2_000_000;
+/// After a suspect read and so many undecided ones, the check gives up: later reads have still more explanations.
+const UNDECIDED_MAX: usize = 100;
 /// How many reads a stuck walk goes back to try again.
 const RETRIED_READS: usize = 8;
 /// How many later reads may show that a missing transfer was not lost, or that a dropped cut was needed.
@@ -34,8 +36,8 @@ pub(crate) struct Audit {
     pub(crate) gap: Option<Gap>,
     /// The reads that were neither explained nor refuted.
     pub(crate) undecided: usize,
-    /// Whether one of them shows a return to an earlier state.
-    pub(crate) may_have_gone_back: bool,
+    /// The first of them that shows a return to an earlier state.
+    pub(crate) suspect: Option<usize>,
 }
 
 /// Two reads, by their index in the book, between which no order of the operations leads.
@@ -106,7 +108,11 @@ pub(crate) fn audit(book: &Book, steps_per_read: usize) -> Audit {
             break;
         }
         audit.undecided += usize::from(retried.is_none());
-        audit.may_have_gone_back |= has_gone_back && retried.is_none();
+        audit.suspect = audit.suspect.or((has_gone_back && retried.is_none()).then_some(read));
+        if audit.suspect.is_some() && audit.undecided >= UNDECIDED_MAX {
+            audit.undecided += book.reads.len() - 1 - read;
+            break;
+        }
         walk = retried.unwrap_or_else(|| Walk::new(book, read, &mut auditor.effort));
     }
     audit

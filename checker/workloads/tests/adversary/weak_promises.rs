@@ -20,7 +20,11 @@ fn moment(tick: u64) -> Moment {
 
 fn read(model: Model, writes: &Writes, key: u64) -> Value {
     let values = writes.iter().filter(|write| write.1 == key).map(|write| write.2);
-    if model == Model::Map { json!([key, values.clone().next_back()]) } else { values.collect() }
+    match model {
+        Model::Map => json!([key, values.clone().next_back()]),
+        Model::Counter => values.sum::<u64>().into(),
+        _ => values.collect(),
+    }
 }
 
 /// Operation `id` takes effect at the tick `10 * id + 100`, and overlaps up to three others on each side.
@@ -28,7 +32,12 @@ fn history(model: Model, lags: bool, loses: bool, random: &mut Random) -> Histor
     let mut history = History::new(model);
     let mut states: Vec<Writes> = vec![Vec::new()];
     let keys = if model == Model::Map { KEYS } else { 1 };
-    let write = [(Model::Set, "add"), (Model::Log, "append"), (Model::Map, "write")];
+    let write = [
+        (Model::Set, "add"),
+        (Model::Log, "append"),
+        (Model::Map, "write"),
+        (Model::Counter, "add"),
+    ];
     let write = write.iter().find(|it| it.0 == model).unwrap().1;
     for id in 0..OPERATIONS + keys {
         let is_final = id >= OPERATIONS;
@@ -70,7 +79,16 @@ fn reasons(lags: bool, loses: bool, is_promised: bool) -> Vec<String> {
         let verdict = history(model, lags, loses, &mut Random(seed)).check(&promises);
         Some(format!("{} ({model:?}, seed {seed})", verdict.violation?.reason))
     };
-    [Model::Set, Model::Log, Model::Map].into_iter().flat_map(seeds).filter_map(reason).collect()
+    [Model::Set, Model::Log, Model::Map, Model::Counter]
+        .into_iter()
+        .flat_map(seeds)
+        .filter_map(reason)
+        .collect()
+}
+
+/// A sum does not always show which it is, so a counter must only avoid the wrong name.
+fn is_named(reason: &str, right: &str, wrong: &str) -> bool {
+    reason.starts_with(right) || reason.starts_with("a counter") && !reason.contains(wrong)
 }
 
 #[test]
@@ -84,12 +102,18 @@ fn a_store_that_keeps_its_promise_passes() {
 fn a_stale_read_is_called_stale() {
     let reasons = reasons(true, false, false);
     assert!(reasons.len() > 100, "{}", reasons.len());
-    assert_eq!(reasons.iter().find(|reason| !reason.starts_with("a read is stale")), None);
+    assert_eq!(
+        reasons.iter().find(|reason| !is_named(reason, "a read is stale", "; lost: ")),
+        None
+    );
 }
 
 #[test]
 fn a_lost_write_is_called_lost() {
     let reasons = reasons(false, true, false);
     assert!(reasons.len() > 100, "{}", reasons.len());
-    assert_eq!(reasons.iter().find(|reason| !reason.starts_with("a write is lost")), None);
+    assert_eq!(
+        reasons.iter().find(|reason| !is_named(reason, "a write is lost", "the read is stale")),
+        None
+    );
 }
