@@ -69,7 +69,7 @@ impl Kafka {
             None => (None, sent),
         };
         let log = self.log(&key);
-        let index = log.key.write(span, operation.is_final, value)?;
+        let index = log.key.write(span, value)?;
         let Some(offset) = offset else { return Ok(()) };
         let to = log.place(offset, index, span.id);
         let from = client.produced.insert(key, to);

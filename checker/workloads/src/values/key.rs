@@ -30,8 +30,6 @@ pub(crate) struct Read {
 pub(crate) struct Written {
     pub(crate) name: String,
     pub(crate) write: Option<Span>,
-    /// Whether it was written after the recovery.
-    pub(crate) is_final: bool,
     /// The end of the first operation that returned it, with that operation's id.
     pub(crate) first_seen: Option<(Moment, u64)>,
     /// The start of the last one.
@@ -67,16 +65,11 @@ impl Key {
     }
 
     /// Records a write, and returns the index of its value. A client may repeat a write that has failed.
-    pub(crate) fn write(
-        &mut self,
-        span: Span,
-        is_final: bool,
-        value: &Value,
-    ) -> Result<usize, String> {
+    pub(crate) fn write(&mut self, span: Span, value: &Value) -> Result<usize, String> {
         let index = self.index(value);
         let written = &mut self.values[index];
         if written.write.is_none_or(|earlier| earlier.outcome == Outcome::Aborted) {
-            (written.write, written.is_final) = (Some(span), is_final);
+            written.write = Some(span);
         } else if span.outcome != Outcome::Aborted {
             return Err(format!(
                 "{} is written twice, but each value must be unique",

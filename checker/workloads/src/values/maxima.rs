@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+#[derive(Clone)]
 pub(super) struct Maxima {
     /// Each node has the maximum of its children `2 * node` and `2 * node + 1`. The second half are the leaves.
     nodes: Vec<u64>,

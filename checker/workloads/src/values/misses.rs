@@ -30,7 +30,7 @@ pub(crate) struct Miss<'a> {
 }
 
 /// What the rest of the history says about a missed write.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy)]
 enum Fate {
     /// A later read shows that the system still had it.
     Survived,
@@ -38,8 +38,6 @@ enum Fate {
     Unclear,
     /// It was still missing at this moment, and never came back.
     MissingAt(Moment),
-    /// It was written before the recovery, and is missing after it.
-    Gone,
 }
 
 /// The misses of all keys.
@@ -47,6 +45,8 @@ pub(crate) struct Misses<'a> {
     model: Model,
     tolerance: Tolerance<'a>,
     found: Vec<Miss<'a>>,
+    /// The longest lag of a read that lacks a write which has survived, in nanoseconds and in positions.
+    longest_lag: Option<(u64, u64)>,
     pub(crate) tolerated: Tolerated,
     /// The number of known writes that no read had to show.
     pub(crate) unread: usize,
@@ -61,6 +61,8 @@ struct Pass<'a> {
     ranks: Vec<Option<usize>>,
     /// By rank: one more than the number of known writes than which it is newer, or 0 once it is settled.
     heights: Maxima,
+    /// The heights before any read.
+    first_heights: Maxima,
     /// By rank: the position of the last call that returned it.
     last_seen: Maxima,
     /// The settled writes that are read again, and so can still be lost: that read's call, the rank and the height.
@@ -85,7 +87,8 @@ impl<'a> Pass<'a> {
         let heights = Maxima::new(ranked.clone().map(height));
         let last_seen = Maxima::new(ranked.map(|value| value.last_seen.map_or(0, |it| it.order)));
         let (returning, excused) = (BTreeSet::new(), BTreeSet::new());
-        Pass { values, known, ranks, heights, last_seen, returning, excused }
+        let first_heights = heights.clone();
+        Pass { values, known, ranks, heights, first_heights, last_seen, returning, excused }
     }
 
     /// Returns the number of writes that were known before a moment.
@@ -96,7 +99,8 @@ impl<'a> Pass<'a> {
 
 impl<'a> Misses<'a> {
     pub(crate) fn new(model: Model, tolerance: Tolerance<'a>) -> Misses<'a> {
-        Misses { model, tolerance, found: Vec::new(), tolerated: Tolerated::default(), unread: 0 }
+        let (found, tolerated) = (Vec::new(), Tolerated::default());
+        Misses { model, tolerance, found, longest_lag: None, tolerated, unread: 0 }
     }
 
     /// Judges the reads of one key.
@@ -158,6 +162,7 @@ impl<'a> Misses<'a> {
         let before_entries = began.filter(|it| *it < end).max().map(|it| pass.known_before(it));
         let due = self.due(pass, call).max(before_entries.unwrap_or(0));
         let mut ranks = 0..pass.known_before(call).max(due);
+        self.longest_lag = self.longest_lag.max(self.stale_lag(pass, call, floor, &shows));
         while let Some(rank) = pass.heights.first_above(ranks.clone(), floor) {
             ranks.start = rank + 1;
             let (known, index) = pass.known[rank];
@@ -170,7 +175,7 @@ impl<'a> Misses<'a> {
             }
             if may_lag {
                 self.tolerated.stale_reads += 1;
-                self.tolerated.lag_ns = self.tolerated.lag_ns.max(miss.lag(call).0);
+                self.tolerated.lag_ns = self.tolerated.lag_ns.max(lag(known, call).0);
                 break;
             }
             let fate = self.fate(pass, &miss, (rank, floor), closing);
@@ -188,6 +193,30 @@ impl<'a> Misses<'a> {
                 pass.heights.set(own, height.max(due as u64 + 1));
             }
         }
+    }
+
+    /// Returns the lag of a read, if the oldest write that it lacks has survived.
+    fn stale_lag(
+        &self,
+        pass: &Pass<'_>,
+        call: Moment,
+        floor: u64,
+        shows: impl Fn(usize) -> bool,
+    ) -> Option<(u64, u64)> {
+        let end = pass.known_before(call);
+        let next = |start| pass.first_heights.first_above(start..end, floor);
+        let mut newer = std::iter::successors(next(0), |rank| next(rank + 1));
+        let rank = newer.find(|rank| !shows(pass.known[*rank].1))?;
+        let height = pass.first_heights.get(rank);
+        self.survives(pass, rank, height, call).then(|| lag(pass.known[rank].0, call))
+    }
+
+    /// Returns whether a read after `call` shows a write, or a value that was known by then and may have replaced it.
+    fn survives(&self, pass: &Pass<'_>, rank: usize, height: u64, call: Moment) -> bool {
+        let not_older = height as usize - 1..pass.known_before(call);
+        pass.last_seen.get(rank) > call.order
+            || self.model == Model::Map
+                && pass.last_seen.first_above(not_older, call.order).is_some()
     }
 
     /// Counts a write as lost, if a crash may have lost it.
@@ -213,16 +242,12 @@ impl<'a> Misses<'a> {
         (rank, floor): (usize, u64),
         closing: &Read,
     ) -> Fate {
-        let Miss { read, write, value, .. } = miss;
-        if miss.returns().is_some() {
+        let Miss { read, write, .. } = miss;
+        let height = pass.heights.get(rank);
+        if self.survives(pass, rank, height, read.call) {
             return Fate::Survived;
         }
         if self.model == Model::Map {
-            let height = pass.heights.get(rank);
-            let not_older = height as usize - 1..pass.known_before(read.call);
-            if pass.last_seen.first_above(not_older, read.call.order).is_some() {
-                return Fate::Survived;
-            }
             // If only another read makes it the newer one, that read may be the wrong one.
             let is_concurrent = (pass.known_before(write.call) as u64) < floor;
             if is_concurrent || self.floor(pass, closing).is_none_or(|last| height <= last) {
@@ -232,24 +257,24 @@ impl<'a> Misses<'a> {
                 return if has_crashed { Fate::MissingAt(read.call) } else { Fate::Unclear };
             }
         }
-        if closing.is_final && !value.is_final {
-            Fate::Gone
-        } else {
-            Fate::MissingAt(closing.span.call)
-        }
+        Fate::MissingAt(closing.span.call)
     }
 
-    /// Returns each miss with its name. A write that never comes back is lost, unless the system's reads have been
-    /// stale for at least as long as it is missing.
+    /// Returns each miss with its name. A write that never comes back is lost, unless the system's lag explains that:
+    /// the history may end, or the value be overwritten, before a lagging read could show it.
     pub(crate) fn classified(&self) -> impl Iterator<Item = (Flaw, &Miss<'a>)> {
-        let stale = self.found.iter().filter(|miss| miss.fate == Fate::Survived);
-        let longest = stale.map(|miss| miss.lag(miss.read.call)).max();
+        // The longest lag that was seen is only a lower bound.
+        let limit = self.longest_lag.map(|(ns, positions)| (ns.saturating_mul(2), 2 * positions));
         self.found.iter().map(move |miss| match miss.fate {
-            Fate::Gone => (Flaw::Lost, miss),
-            Fate::MissingAt(at) if Some(miss.lag(at)) > longest => (Flaw::Lost, miss),
+            Fate::MissingAt(at) if Some(lag(miss.known, at)) > limit => (Flaw::Lost, miss),
             _ => (Flaw::Stale, miss),
         })
     }
+}
+
+/// Returns for how long a write had been known, in nanoseconds and in positions.
+fn lag(known: Moment, at: Moment) -> (u64, u64) {
+    (at.ns.saturating_sub(known.ns), at.order.saturating_sub(known.order))
 }
 
 impl Miss<'_> {
@@ -258,14 +283,9 @@ impl Miss<'_> {
         self.value.last_seen.filter(|seen| self.read.call < *seen)
     }
 
-    /// Returns for how long the write had been known, in nanoseconds and in positions.
-    fn lag(&self, at: Moment) -> (u64, u64) {
-        (at.ns.saturating_sub(self.known.ns), at.order.saturating_sub(self.known.order))
-    }
-
     pub(crate) fn example(&self) -> Example {
         let Miss { read, write, value, known, .. } = self;
-        let ago = match self.lag(read.call) {
+        let ago = match lag(*known, read.call) {
             (_, 0) => "before the write of an entry that it has".to_owned(),
             (0, _) => "before".to_owned(),
             (lag_ns, _) => format!("{} earlier", duration(lag_ns)),

@@ -50,7 +50,7 @@ impl Check for Values {
         };
         let key = self.keys.entry(name).or_insert_with_key(|name| Key::new(name));
         if is_write {
-            return key.write(span, operation.is_final, value).map(drop);
+            return key.write(span, value).map(drop);
         }
         let is_single = self.model == Model::Map && !value.is_null();
         let values = if is_single { std::slice::from_ref(value) } else { elements(value)? };

@@ -41,7 +41,7 @@ fn history(model: Model, lags: bool, loses: bool, random: &mut Random) -> Histor
     let write = write.iter().find(|it| it.0 == model).unwrap().1;
     for id in 0..OPERATIONS + keys {
         let is_final = id >= OPERATIONS;
-        let now = 10 * id + if is_final { 1000 } else { 100 };
+        let now = 10 * id + 100;
         let mut writes = states[states.len() - 1].clone();
         if loses && !is_final && random.below(20) == 0 {
             let kept = now - 5 - random.below(WINDOW);
@@ -53,7 +53,7 @@ fn history(model: Model, lags: bool, loses: bool, random: &mut Random) -> Histor
         let mut operation = Operation::new(id, id, "read", Outcome::Committed, moment(end));
         (operation.call, operation.is_final) = (Some(moment(call)), is_final);
         if is_final || random.below(2) == 0 {
-            let lag = if lags && !is_final { random.below(WINDOW / 10) as usize } else { 0 };
+            let lag = if lags { random.below(WINDOW / 10) as usize } else { 0 };
             let state = if lag == 0 { &writes } else { &states[states.len().saturating_sub(lag)] };
             operation.output = read(model, state, key);
         } else {
@@ -102,9 +102,16 @@ fn a_store_that_keeps_its_promise_passes() {
 fn a_stale_read_is_called_stale() {
     let reasons = reasons(true, false, false);
     assert!(reasons.len() > 100, "{}", reasons.len());
-    assert_eq!(
-        reasons.iter().find(|reason| !is_named(reason, "a read is stale", "; lost: ")),
-        None
+    // If the last read of a key lags far more than all others, nothing tells that from a loss.
+    let is_last = |reason: &str| {
+        (0..KEYS).any(|key| reason.starts_with(&format!("a write is lost: #{} ", OPERATIONS + key)))
+    };
+    let others: Vec<_> =
+        reasons.iter().filter(|it| !is_named(it, "a read is stale", "; lost: ")).collect();
+    println!("{} of {} are not called stale", others.len(), reasons.len());
+    assert!(
+        others.len() <= reasons.len() / 20 && others.iter().all(|it| is_last(it)),
+        "{others:#?}"
     );
 }
 
