@@ -2,7 +2,7 @@
 //!
 //! A reply alone is no progress for a lock, a queue or a log with consumers: they can answer "nothing for you" for ever.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_workloads::Model;
 use serde::Deserialize as _;
@@ -15,7 +15,8 @@ use crate::workload::Workload;
 pub(super) const FINAL_VALUES: u64 = 1_000_000_000;
 /// The number of keys that one of the last transactions writes.
 const KEYS_PER_TRANSACTION: usize = 8;
-/// A consumer gets new values after its first empty result, and again after this many. It may have begun behind them.
+/// A consumer gets new values after its first empty result, and again after this many, because it may have begun
+/// behind them. The interval doubles each time, so that a slow one catches up.
 const MISSES_PER_SUPPLY: u32 = 10;
 
 /// A sequence of final operations. All but the last are listed in the order in which they run.
@@ -47,7 +48,7 @@ pub(super) enum Goal {
     Delivery,
     /// It finds the queue empty.
     Emptiness,
-    /// It has polled a record of each key that was sent after the faults.
+    /// It has polled a record of each key that was sent after its first poll.
     Records,
 }
 
@@ -80,11 +81,12 @@ pub(super) fn draw(part: Part, workload: &dyn Workload, draw: &mut Draw) -> Vec<
         (Some(Model::Queue), Part::Supply) => vec![enqueue(draw)],
 
         (Some(Model::Kafka), Part::Client) => vec![poll],
-        (Some(Model::Kafka), Part::Opening) => {
-            [succeeding(workload.final_ops(draw)), vec![poll]].concat()
-        }
         (Some(Model::Kafka), Part::Probe) => vec![send(0, draw), poll],
-        (Some(Model::Kafka), Part::Closing) => vec![(json!({"read": poll.0["poll"]}), Success)],
+        // The poll waits for the newest records, so that a read which lags does not make them look lost.
+        (Some(Model::Kafka), Part::Closing) => {
+            let read = (json!({"read": poll.0["poll"]}), Success);
+            vec![poll, read]
+        }
         (Some(Model::Kafka), Part::Supply) => (0..draw.keys()).map(|key| send(key, draw)).collect(),
 
         (Some(Model::ListAppend), Part::Rewrite) => succeeding(rewrite("append", draw)),
@@ -133,19 +135,19 @@ pub(super) enum Achieved {
 #[derive(Default)]
 pub(super) struct Pursuit {
     values: BTreeSet<u64>,
-    /// The keys that have delivered a record from after the faults.
-    served: BTreeSet<u64>,
+    /// The keys that owe a record, each with the value that the record must exceed.
+    awaited: Option<BTreeMap<u64, u64>>,
     misses: u32,
 }
 
 impl Pursuit {
-    /// Judges a result. The system has at most `values_max` values to deliver.
+    /// Judges a result. The system has at most `values_max` values to deliver, and none above `last_value`.
     pub(super) fn judge(
         &mut self,
         goal: Goal,
         op: &Value,
         result: &Value,
-        values_max: usize,
+        (values_max, last_value): (usize, u64),
     ) -> Achieved {
         let known = self.values.len();
         let (complaint, mut supply) = match goal {
@@ -162,25 +164,29 @@ impl Pursuit {
                 let Ok(records) = Vec::<[u64; 3]>::deserialize(result) else {
                     return Achieved::Goal;
                 };
+                let keys = 0..op["poll"].as_array().map_or(0, Vec::len) as u64;
+                let awaited =
+                    self.awaited.get_or_insert_with(|| keys.map(|key| (key, last_value)).collect());
                 for [key, _, value] in records {
                     self.values.insert(value);
-                    self.served.extend((value > FINAL_VALUES).then_some(key));
+                    if awaited.get(&key).is_some_and(|older| *older < value) {
+                        awaited.remove(&key);
+                    }
                 }
-                let keys = 0..op["poll"].as_array().map_or(0, Vec::len);
-                let silent =
-                    keys.filter(|key| !self.served.contains(&(*key as u64))).collect::<Vec<_>>();
-                let Some(key) = silent.first() else { return Achieved::Goal };
-                (
-                    format!("the consumer gets no new record of key {key}, although some are sent"),
-                    silent,
-                )
+                let Some(key) = awaited.keys().next() else { return Achieved::Goal };
+                let complaint =
+                    format!("the consumer gets no new record of key {key}, although some are sent");
+                (complaint, awaited.keys().map(|key| *key as usize).collect())
             }
             _ => return Achieved::Goal,
         };
         if (known + 1..=values_max).contains(&self.values.len()) {
             return Achieved::Advance;
         }
-        if !self.misses.is_multiple_of(MISSES_PER_SUPPLY) {
+        let (round, rest) = (self.misses / MISSES_PER_SUPPLY, self.misses % MISSES_PER_SUPPLY);
+        if rest == 0 && (round + 1).is_power_of_two() {
+            self.awaited.iter_mut().flatten().for_each(|(_, older)| *older = last_value);
+        } else {
             supply.clear();
         }
         self.misses += 1;

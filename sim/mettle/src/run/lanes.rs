@@ -99,9 +99,10 @@ impl Source {
         ops.map(step).collect()
     }
 
-    /// Returns the number of values that may have been written.
-    fn values_max(&self) -> usize {
-        self.planned_steps + (self.draw.last_value - FINAL_VALUES) as usize
+    /// Returns the number of values that may have been written, and the last of them.
+    fn written(&self) -> (usize, u64) {
+        let last_value = self.draw.last_value;
+        (self.planned_steps + (last_value - FINAL_VALUES) as usize, last_value)
     }
 }
 
@@ -264,14 +265,14 @@ impl Traffic {
 
     /// Ends or repeats a lane's final operation, by the answer to its call `id`.
     pub(super) fn settle(&mut self, number: u16, id: usize, now_ns: u64) {
-        let (workload, values_max) = (self.source().workload, self.source().values_max());
+        let (workload, written) = (self.source().workload, self.source().written());
         let (record, lane) = (&self.history[id], self.lanes.entry(number).or_default());
         let Step { goal, purpose, .. } = lane.steps[0];
         let nothing = |complaint| Achieved::Nothing { complaint, supply: Vec::new() };
         let achieved = match &record.answer {
             Answer::Ok(_) if goal == Goal::Success => Achieved::Goal,
             Answer::Ok(reply) => {
-                lane.pursuit.judge(goal, &record.op, &workload.result(reply), values_max)
+                lane.pursuit.judge(goal, &record.op, &workload.result(reply), written)
             }
             Answer::DidNotHappen if goal == Goal::Answer => Achieved::Goal,
             Answer::DidNotHappen => nothing(match &record.refusal {

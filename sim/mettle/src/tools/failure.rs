@@ -83,8 +83,13 @@ impl std::error::Error for Problem {}
 
 impl Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "seed {} fails: {}", self.seed, printable_lines(&self.text))
+        write!(f, "{}: {}", headline(self.seed, self.status), printable_lines(&self.text))
     }
+}
+
+/// Begins the description of a run that has not passed.
+pub(super) fn headline(seed: u64, status: Status) -> String {
+    format!("seed {seed} {}", if status == Status::Unknown { "is inconclusive" } else { "fails" })
 }
 
 /// Returns the finding of `check`, or the first one.

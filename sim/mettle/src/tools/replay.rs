@@ -9,7 +9,7 @@ use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 
 use super::arguments::Arguments;
-use super::failure::{describe, wanted};
+use super::failure::{describe, headline, wanted};
 use super::runner::Runner;
 use super::{Problem, say};
 use crate::job::Judged;
@@ -147,10 +147,11 @@ impl Runner {
         let Verdict { seed, verdict: status, .. } = judged.verdict;
         parts.push(match wanted(&judged.verdict, check.as_deref()) {
             Ok(_) if stop_ns.is_some() && around_ns.is_none() => {
-                format!("seed {seed} fails; the run is {run}")
+                format!("{}; the run is {run}", headline(seed, status))
             }
             Ok(finding) => format!(
-                "seed {seed} fails: {}",
+                "{}: {}",
+                headline(seed, status),
                 describe(&judged, finding, &[("run", run)], report)
             ),
             Err(_) => format!("seed {seed} passes; the run is {run}"),

@@ -10,7 +10,7 @@ use mettle_scenarios::system::Meanings;
 
 use super::arguments::{Arguments, standalone_grammar};
 use super::command::{self, explain, finish};
-use super::failure::describe;
+use super::failure::{describe, headline};
 use super::runner::{Plans, Runner};
 use super::{Problem, Summary, Test, child, from_file, relocation, say, sweep_command};
 use crate::job::CHILD;
@@ -157,6 +157,6 @@ impl Runner {
             ));
         };
         let text = describe(&judged, finding, &[("shrink", commands(&report).shrink)], &report);
-        Ok((format!("seed {seed} fails: {text}"), finding.verdict))
+        Ok((format!("{}: {text}", headline(seed, finding.verdict)), finding.verdict))
     }
 }
