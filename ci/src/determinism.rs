@@ -5,7 +5,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::cargo::{output, run, target};
+use crate::cargo::{cargo, run, target};
 
 /// The directories of the scenarios that must pass.
 const SHIPPED: [&str; 7] = ["smoke", "traffic", "faults", "crashes", "swarm", "search", "planted"];
@@ -41,7 +41,9 @@ fn hashes(root: &Path, alias: &str) -> Option<BTreeMap<String, String>> {
         );
     }
     let files: Vec<&str> = files.iter().filter_map(|it| it.to_str()).collect();
-    output(root, &[&[alias, "sweep"][..], &files, &options].concat())?;
+    let sweep = cargo(root).args([&[alias, "sweep"][..], &files, &options].concat()).output();
+    // With one seed, some written faults have no effect, so the sweep may be unknown.
+    matches!(sweep.ok()?.status.code(), Some(0 | 3)).then_some(())?;
     let text = std::fs::read_to_string(&file).ok()?;
     let entry = |line: &str| {
         let run: Value = serde_json::from_str(line).ok()?;

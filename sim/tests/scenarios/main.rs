@@ -12,6 +12,7 @@ mod after_history;
 mod any_rpc;
 mod builds;
 mod commands;
+mod examined;
 mod executables;
 mod fuzz;
 mod guide;
@@ -81,6 +82,7 @@ fn fast() -> Vec<Test> {
             recorded_workload::without_one_step("smoke/basic-3", 1)
         }),
     ];
+    tests.extend(examined::tests());
     tests.extend(executables::tests());
     for session in &commands::SESSIONS {
         tests.push(Test::new(format!("commands::{}", session.name), move || session.run()));

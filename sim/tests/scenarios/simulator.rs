@@ -9,15 +9,22 @@ use super::simulated::{describe, output, root, simulator, succeeds};
 
 /// Checks that one seed of a scenario passes. It uses `sweep`, which writes a report only on failure.
 pub(super) fn run(scenario: &Path, seed: u64) -> Result<(), Failed> {
-    let seeds = format!("{seed}..={seed}");
-    succeeds(Command::new(simulator()?).arg("sweep").arg(scenario).args(["--seeds", &seeds]))
+    passes(scenario, seed, &[])
 }
 
 /// Like [`run`], and checks that a second run in a different environment is identical.
 pub(super) fn run_twice(scenario: &Path, seed: u64) -> Result<(), Failed> {
-    let seeds = format!("{seed}..={seed}");
+    passes(scenario, seed, &["--same", "100%"])
+}
+
+/// The sweep itself may be unknown, because a written fault need not have an effect with this seed.
+fn passes(scenario: &Path, seed: u64, flags: &[&str]) -> Result<(), Failed> {
     let mut sweep = Command::new(simulator()?);
-    succeeds(sweep.arg("sweep").arg(scenario).args(["--seeds", &seeds, "--same", "100%"]))
+    sweep.arg("sweep").arg(scenario).args(["--seeds", &format!("{seed}..={seed}")]).args(flags);
+    let ended = output(&mut sweep)?;
+    let has_passed = matches!(ended.status.code(), Some(0 | 3))
+        && String::from_utf8_lossy(&ended.stdout).contains("1 run: 1 pass,");
+    if has_passed { Ok(()) } else { Err(describe(&sweep, &ended).into()) }
 }
 
 /// Checks that the server rejects a request whose body never completes. The history checker would accept a timeout.

@@ -73,8 +73,10 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
 }
 
 /// Returns the ids of the actions that had an effect. To stop a process is enough, even if it loses and misses nothing.
+/// So is to fire, if the scenario sets its own `faults_fired`: it may ask for an action that must be refused.
 pub(crate) fn worked(Finished { spec, outcome, .. }: Finished<'_>) -> Vec<u32> {
     use ProcessFault::{Kill, Pause, PowerLoss, PowerLossMany, Stop, Suspend};
+    let needs_effect = spec.floor.traffic.contains_key(Floor::WRITTEN_FAULTS);
     let worked = spec.actions.iter().zip(&outcome.faults).filter(|(planned, count)| {
         let only_stops = matches!(
             planned.action.fault(),
@@ -82,7 +84,7 @@ pub(crate) fn worked(Finished { spec, outcome, .. }: Finished<'_>) -> Vec<u32> {
                 Kill | Stop | Pause | Suspend | PowerLoss { .. } | PowerLossMany { .. }
             ))
         );
-        count.effect > 0 || count.fired > 0 && only_stops
+        count.effect > 0 || count.fired > 0 && (only_stops || !needs_effect)
     });
     worked.map(|(planned, _)| planned.id).collect()
 }

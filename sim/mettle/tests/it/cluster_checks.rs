@@ -129,6 +129,14 @@ fn a_steady_cluster_must_not_fail() {
 }
 
 #[test]
+fn a_single_disk_error_excuses_nothing_while_it_waits_or_long_after() {
+    for error in ["kind = 'sync_error', target = 'm2'", "kind = 'write_error', target = 'm1'"] {
+        let faults = format!("{{ {error}, files = 'any', at = '0s' }}");
+        fails(cluster(Quirk::FailsReads, &faults), "no_error", &["Get(", "internal error"]);
+    }
+}
+
+#[test]
 fn a_steady_cluster_must_not_refuse_everything() {
     fails(cluster(Quirk::Refuses, ""), "no_error", &["did not happen"]);
 }

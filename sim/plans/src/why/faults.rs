@@ -31,7 +31,7 @@ pub(super) fn asked<C: Continuations>(
         asked.push(AnalyzedFault {
             id,
             name: name.to_owned(),
-            target: strike.target.clone(),
+            target: strike.sides.as_ref().unwrap_or(&strike.target).clone(),
             start_ns: strike.start_ns,
             decided: None,
         });

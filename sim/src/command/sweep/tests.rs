@@ -171,9 +171,10 @@ fn a_written_step_must_work_in_some_run() {
     };
     assert_eq!(objections(&[&ids[..1], &ids[1..]], false), "");
     assert!(
-        objections(&[&ids[1..]], false).contains("1 run, but step 1 of [[fault]] 1 (`kill`) had")
+        objections(&[&ids[1..]], false)
+            .contains("1 run, but step 1 of [[fault]] 1 (`kill`) worked")
     );
-    assert!(objections(&[&ids[..2]], false).contains("but step 2 of [[fault]] 2 (`pause`) had"));
+    assert!(objections(&[&ids[..2]], false).contains("but step 2 of [[fault]] 2 (`pause`) worked"));
     assert_eq!(objections(&[&ids[..2]; 9], true), "", "a portfolio gave this part few runs");
     assert_ne!(objections(&[&ids[..2]; 10], true), "");
 }

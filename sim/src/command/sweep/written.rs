@@ -55,7 +55,7 @@ impl Totals {
             let least = if sum.is_portfolio { PORTFOLIO_PASSES } else { 1 };
             (*passes >= least && !idle.is_empty()).then(|| {
                 format!(
-                    "{scenario} passed {}, but {} had an effect in none: run more seeds, or change the scenario",
+                    "{scenario} passed {}, but {} worked in none: run more seeds, or change the scenario",
                     count(*passes, "run"),
                     idle.join(" and "),
                 )
