@@ -133,6 +133,18 @@ impl<T: Value> Fault<T> {
         matches!(self, Fault::Disk(DiskFault::DiskFull { .. } | DiskFault::NoSpace { .. }))
     }
 
+    /// Returns whether the fault fails a single operation on each of its members, and disturbs nothing until then.
+    pub fn happens_once(&self) -> bool {
+        matches!(
+            self,
+            Fault::Disk(
+                DiskFault::ReadError { sticky: false, .. }
+                    | DiskFault::WriteError { sticky: false, .. }
+                    | DiskFault::SyncError { sticky: false, .. }
+            )
+        )
+    }
+
     /// Returns the fault's name, such as `power_loss`.
     pub fn word(&self) -> &'static str {
         self.kind().word

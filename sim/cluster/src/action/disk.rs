@@ -2,7 +2,7 @@
 
 use mettle_faults::exits::DiskError;
 use mettle_observe::wal::Damage;
-use mettle_plans::inject::disk::{files, happens_once, has_effect, hold, inject, is_at_rest};
+use mettle_plans::inject::disk::{files, has_effect, hold, inject, is_at_rest};
 use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::fault::DiskFault;
 use mettle_scenarios::plan::PlannedFault;
@@ -40,7 +40,7 @@ pub(super) async fn run(
         run.cluster.disk_error(*member, id, DiskError::of(&planned.fault));
     }
     let fired_ns = hold(run, &run.environment.disk, planned, resolved, fault).await;
-    if happens_once(fault) {
+    if planned.fault.happens_once() {
         run.ledger.exempt_only_from(planned.id, fired_ns);
     }
     run.ledger.effect(planned.id, Effect::OnDisk { seen: has_effect(fault) });

@@ -3,7 +3,6 @@
 use mettle_plans::impairment::Impairment::{
     self, Inconsistent, IoError, NoSpace, ReadDamage, Recovering, SlowDisk, Unsettled, Wiped,
 };
-use mettle_plans::inject::disk;
 use mettle_scenarios::fault::{DiskFault, Fault, ImageFault};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::member::Member;
@@ -25,16 +24,11 @@ pub(super) struct DiskFaults {
 
 fn impairments(fault: &Fault, group: &[Member]) -> Vec<(Member, Impairment)> {
     let mut all = Impairment::of(fault, group);
-    all.extend(group.iter().map(|member| (*member, Recovering)).filter(|_| !happens_once(fault)));
+    all.extend(group.iter().map(|member| (*member, Recovering)).filter(|_| !fault.happens_once()));
     if *fault == Fault::Disk(DiskFault::StalledDisk) {
         all.extend(group.iter().map(|member| (*member, SlowDisk)));
     }
     all
-}
-
-/// Such a fault disturbs nothing while it waits for its operation.
-fn happens_once(fault: &Fault) -> bool {
-    matches!(fault, Fault::Disk(fault) if disk::happens_once(fault))
 }
 
 impl Run {
@@ -67,7 +61,7 @@ impl Run {
         }
         for member in state.affected[&planned.id].clone() {
             let errors = self.world.disk.effect_on(member, FaultId(planned.id)).errors;
-            if happens_once(&planned.fault) && errors > 0 {
+            if planned.fault.happens_once() && errors > 0 {
                 state.impairments.impair(member, Recovering, now_ns);
                 state.impairments.restore(
                     member,
@@ -79,7 +73,7 @@ impl Run {
         state.service.expect_stale_connections();
     }
 
-    /// Records an exit or a change of leader, which clients may notice.
+    /// Gives the cluster its time to recover from an exit, a join or a change of leader.
     pub(super) fn unsettle(&self, state: &mut State, member: Member) {
         let now_ns = self.world.now_ns();
         state.impairments.impair(member, Unsettled, now_ns);

@@ -32,7 +32,7 @@ pub fn inject(disks: &DiskHandle, id: FaultId, member: Member, fault: &DiskFault
 }
 
 /// Records a fault that has been injected, and heals it after its duration, or once it has fired on each member if
-/// it [happens once](happens_once). For such a fault, returns when it first fired (ns).
+/// it happens once. For such a fault, returns when it first fired (ns).
 pub async fn hold(
     run: &impl Run,
     disks: &DiskHandle,
@@ -41,7 +41,7 @@ pub async fn hold(
     fault: &DiskFault,
 ) -> Option<u64> {
     let (span, mut fired_ns) = (run.fault_begins(planned, resolved), None);
-    if happens_once(fault) {
+    if planned.fault.happens_once() {
         fired_ns = await_errors(run, disks, planned, &resolved.group).await;
     } else if !is_at_rest(fault) {
         run.sleep_until(planned.at_ns + planned.duration_ns).await;
@@ -71,16 +71,6 @@ async fn await_errors(
     // A harness runs the faults that wait for this one only after one of its own waits has ended.
     run.sleep_until(run.now_ns()).await;
     first_ns
-}
-
-/// Returns whether the fault fails a single operation on each of its members.
-pub fn happens_once(fault: &DiskFault) -> bool {
-    matches!(
-        fault,
-        DiskFault::ReadError { sticky: false, .. }
-            | DiskFault::WriteError { sticky: false, .. }
-            | DiskFault::SyncError { sticky: false, .. }
-    )
 }
 
 /// Returns whether the fault corrupts stored data once, and so needs no healing.

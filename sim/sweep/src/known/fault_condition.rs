@@ -49,7 +49,11 @@ impl FaultCondition {
     pub(super) fn holds(&self, span: &FaultSpan, run: Run<'_>, finding: &Finding) -> bool {
         let is_recent = |within_ns: u64| {
             let at_ns = finding.at_ns.unwrap_or_else(|| run.requests.end_ns());
-            at_ns <= span.end_ns.unwrap_or(span.start_ns).saturating_add(within_ns)
+            // A single error ends its fault early, and the system may take the rest of that time to react.
+            let planned =
+                run.plan.faults.iter().find(|it| it.id == span.id && it.fault.happens_once());
+            let end_ns = planned.map(|it| span.start_ns + it.duration_ns).or(span.end_ns);
+            at_ns <= end_ns.unwrap_or(span.start_ns).saturating_add(within_ns)
         };
         let affected = run.effects.get(&span.id);
         let is_on_concerned_member = || {
