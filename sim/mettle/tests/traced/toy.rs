@@ -43,10 +43,7 @@ const FLAWS: [Flaw; 18] = [
     flaw("no-sync", WRONG),
     flaw("drops-last", WRONG),
     flaw("loses", WRONG),
-    Flaw {
-        allowed: &[(&["lock"], "a lock that is granted in spite of a refusal only wastes a token")],
-        ..flaw("denies", WRONG)
-    },
+    flaw("denies", WRONG),
     Flaw {
         allowed: &[
             (&["map", "register", "rw-register", "lock"], "the repetition sets the same value"),
