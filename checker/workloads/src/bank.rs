@@ -188,8 +188,8 @@ impl Bank {
         if let Some(read) = audit.suspect {
             verdict.doubted = vec![book.reads[read].span.id];
             verdict.doubt = Some(
-                "a read shows earlier balances, as if transfers were lost, but so many are of unknown outcome that \
-                 some of them may have led there",
+                "no explanation of a read was found, but so many transfers are of unknown outcome that some of \
+                 them may have led there",
             );
         } else if audit.undecided * 10 > self.reads.len() {
             verdict.doubt = Some(

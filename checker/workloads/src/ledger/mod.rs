@@ -36,7 +36,7 @@ pub(crate) struct Audit {
     pub(crate) gap: Option<Gap>,
     /// The reads that were neither explained nor refuted.
     pub(crate) undecided: usize,
-    /// The first of them that shows a return to an earlier state.
+    /// The first of them that a walk with enough steps has failed to explain.
     pub(crate) suspect: Option<usize>,
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn audit(book: &Book, steps_per_read: usize) -> Audit {
             break;
         }
         audit.undecided += usize::from(retried.is_none());
-        audit.suspect = audit.suspect.or((has_gone_back && retried.is_none()).then_some(read));
+        audit.suspect = audit.suspect.or((is_surprising && retried.is_none()).then_some(read));
         if audit.suspect.is_some() && audit.undecided >= UNDECIDED_MAX {
             audit.undecided += book.reads.len() - 1 - read;
             break;
