@@ -55,7 +55,9 @@ fn serve(sys: &mut Sys, call: Call) -> Outcome {
             return sys.serve(call).inspect(|_| shared_statics::note_action(sys, a.int()));
         }
         _ if raw::starts_thread(call) => {
-            return escape("a thread that `pthread_create` did not start needs a node without `.single_process()`");
+            return escape(
+                "a thread that `pthread_create` did not start needs a node without `.single_process()`",
+            );
         }
         _ if is_pause(call) && raw::is_called_from(std::process::exit as *const ()) => {
             return escape(

@@ -16,7 +16,9 @@ pub(crate) fn spawn_tracer() -> io::Result<()> {
 }
 
 pub(crate) fn start(_: Host, _: impl FnOnce() -> Command, _: Option<Server>) {
-    super::end(Err(Escape::new("commands and isolated nodes need x86-64; Rust nodes can use `.single_process()`")));
+    super::end(Err(Escape::new(
+        "commands and isolated nodes need x86-64; Rust nodes can use `.single_process()`",
+    )));
 }
 
 pub(crate) fn visit(_: ProcessId, _: impl FnOnce() -> Command) -> ProcessId {
