@@ -195,6 +195,6 @@ pub(crate) struct Judged {
     pub(crate) real_time: Duration,
     /// The end of the setup, from which the plan's times count (ns).
     pub(crate) origin_ns: u64,
-    /// Whether the system has got past its start.
-    pub(crate) has_started: bool,
+    /// Whether the first finding is that the system has not got past its start.
+    pub(crate) has_failed_to_start: bool,
 }

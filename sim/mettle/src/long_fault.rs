@@ -26,7 +26,12 @@ pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System) {
     let fault = kinds[stream.below(kinds.len() as u64) as usize].clone();
     let (others_ns, recovery_ns) = (plan.duration_ns, system.rules.recovery_ns);
     let at_ns = stream.between(others_ns / 2, others_ns);
-    let duration_ns = stream.between(recovery_ns + recovery_ns / 10, recovery_ns + recovery_ns / 2);
+    let mut duration_ns =
+        stream.between(recovery_ns + recovery_ns / 10, recovery_ns + recovery_ns / 2);
+    if plan.seed % 8 == 7 {
+        // The test may not have said how long its system's timeouts are.
+        duration_ns = duration_ns.max(stream.between(plan.converge_ns * 3 / 4, plan.converge_ns));
+    }
     // A node that returns must meet some traffic while it still believes that it leads.
     let end_ns = at_ns + WAIT_NS + duration_ns + plan.traffic.deadline_ns;
     if end_ns > LONGEST_NS {

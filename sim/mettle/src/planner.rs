@@ -9,12 +9,13 @@ use mettle_probes::hook::Kind;
 use mettle_scenarios::fault::{DiskFault, Fault, Group, Link, ProcessFault, Target, Trigger};
 use mettle_scenarios::names::RoleTarget;
 use mettle_scenarios::plan::PlannedFault;
-use mettle_scenarios::settings::Floor;
+use mettle_scenarios::settings::{Floor, TornFiles};
 use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
 use mettle_scenarios::{Loader, Plan, Scenario};
 use mettle_world::stream::Streams;
 use serde_json::Value;
 
+use crate::requested::QUIET_PERIODS;
 use crate::scenario::{
     NODES_MAX, PROBES, draws, names_of, node_probes, probe, probes, require_topology,
 };
@@ -63,6 +64,7 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
         };
     }
     plan.faults.retain(|planned| is_named(scenario, planned));
+    keep_sectors_whole(&mut plan, scenario, system);
     failed_syncs::as_on_linux(&mut plan, scenario);
     failed_syncs::add_series(&mut plan, scenario);
     failed_syncs::aim_power_losses(&mut plan, scenario, probe(Event::SyncStarted));
@@ -70,8 +72,7 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
     let floor = &scenario.floor;
     let (ok_operations, faults_fired) =
         (floor.ok_operations.unwrap_or(0), floor.faults_fired.unwrap_or(0));
-    plan.floor.traffic.retain(|key, _| key == Floor::WRITTEN_FAULTS);
-    let traffic = std::mem::take(&mut plan.floor.traffic);
+    let traffic = [(Floor::WRITTEN_FAULTS.to_owned(), scenario.faults.len() as u64)].into();
     plan.floor = Floor { ok_operations, faults_fired, traffic, ..Floor::default() };
     for target in &system.role_targets {
         draw_role_target(&mut plan, scenario, system, target);
@@ -83,6 +84,7 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
     if has_quiet_period && !is_quiet_first {
         mettle_plans::planner::heal_by(&mut plan, busy_ns);
     }
+    plan.floor.traffic.insert(QUIET_PERIODS.to_owned(), has_quiet_period.into());
     long_fault::add(&mut plan, scenario, system);
     let recovery_ns = system.rules.recovery_ns;
     // Drawn faults would excuse all errors of a cluster, so its traffic also gets a period without them.
@@ -134,6 +136,23 @@ fn is_quiet_first(plan: &Plan, scenario: &Scenario, system: &System) -> bool {
         || system.roles().iter().any(Role::joins_later)
         || system.rules.buggify_ns > 0 && !names_of(Kind::Buggify).is_empty();
     plan.seed % 4 == 3 && !has_fixed_times
+}
+
+/// A device writes a sector whole, and stores rely on that. So a drawn power loss tears one only if the test asks for
+/// torn writes or for garbage.
+fn keep_sectors_whole(plan: &mut Plan, scenario: &Scenario, system: &System) {
+    let lists_torn_writes = scenario.swarm.as_ref().is_some_and(|swarm| draws(swarm, "torn_write"));
+    if lists_torn_writes || !system.rules.has_powersafe_overwrite {
+        return;
+    }
+    for planned in plan.faults.iter_mut().filter(|planned| !is_written(scenario, planned)) {
+        if let Fault::Process(
+            ProcessFault::PowerLoss { unsynced } | ProcessFault::PowerLossMany { unsynced },
+        ) = &mut planned.fault
+        {
+            unsynced.torn_files = TornFiles::Wal;
+        }
+    }
 }
 
 /// Returns whether the scenario asks for a fault. A swarm adds restarts to the faults that it draws.

@@ -106,7 +106,7 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         still,
         real_time: Duration::ZERO,
         origin_ns,
-        has_started: ended.state.has_started(),
+        has_failed_to_start: ended.state.has_failed_to_start(system),
     };
     if let Some((directory, program)) = &output.report {
         let report = Report { directory, program, job, system, judged: &judged, checked: &checked };

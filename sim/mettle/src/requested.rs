@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use mettle_kinds::ProcessState;
-use mettle_plans::planner::rule_of;
+use mettle_plans::planner::{rule_of, step_of};
 use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Floor;
@@ -11,32 +11,41 @@ use mettle_world::member::Member;
 
 use crate::long_fault;
 use crate::planned_actions::action_of;
+use crate::rules::{NO_ERROR, NO_HANG};
 use crate::run::State;
 use crate::system::System;
+
+/// The key in a plan's floor that is 1 if its traffic has a period without faults.
+pub(crate) const QUIET_PERIODS: &str = "quiet_periods";
 
 fn action(name: &str) -> String {
     format!("the action `{name}`")
 }
 
-/// Returns the actions that some seed should draw.
-pub(crate) fn drawn_actions(system: &System) -> impl Iterator<Item = String> {
-    system.actions.iter().filter(|it| it.at_most != Some(0)).map(|it| action(it.name))
+/// Returns whether the cluster must become steady in some run.
+pub(crate) fn needs_steady_calls(plan: &Plan, system: &System) -> bool {
+    plan.floor.traffic.get(QUIET_PERIODS) == Some(&1)
+        && ![NO_ERROR, NO_HANG].iter().all(|check| system.rules.waived.contains(*check))
 }
 
-/// Returns the counts of one run, by the description of each thing.
+/// Returns the counts of one run, by the description of each thing. A saved plan asks only for its leader tests.
 pub(crate) fn counts(plan: &Plan, system: &System, state: &State) -> BTreeMap<String, u64> {
     let mut counts = BTreeMap::new();
-    let written = plan.floor.traffic.get(Floor::WRITTEN_FAULTS).copied().unwrap_or(0);
-    for planned in &plan.faults {
-        let number = rule_of(planned.id);
-        let name = match action_of(system, planned) {
-            Some(it) => action(it.name),
-            None if planned.id < long_fault::ID && (1..=written).contains(&number.into()) => {
-                format!("`{}` of [[fault]] number {number}", planned.fault.word())
-            }
-            None => continue,
-        };
-        *counts.entry(name).or_default() += u64::from(has_worked(planned, state));
+    if let Some(written) = plan.floor.traffic.get(Floor::WRITTEN_FAULTS) {
+        let drawn = system.actions.iter().filter(|it| it.at_most != Some(0));
+        counts.extend(drawn.map(|it| (action(it.name), 0)));
+        for planned in &plan.faults {
+            let (number, step, word) =
+                (rule_of(planned.id), step_of(planned.id) + 1, planned.fault.word());
+            let name = match action_of(system, planned) {
+                Some(it) => action(it.name),
+                None if planned.id < long_fault::ID && (1..=*written).contains(&number.into()) => {
+                    format!("step {step} of [[fault]] {number} (`{word}`)")
+                }
+                None => continue,
+            };
+            *counts.entry(name).or_default() += u64::from(has_worked(plan, planned, state));
+        }
     }
     for role in system.roles().iter().filter(|role| role.leader.is_some()) {
         let leaders = state.timeline.leaders.iter();
@@ -46,9 +55,10 @@ pub(crate) fn counts(plan: &Plan, system: &System, state: &State) -> BTreeMap<St
     counts
 }
 
-/// A crash tests the recovery, even if it loses no data.
-fn has_worked(planned: &PlannedFault, state: &State) -> bool {
+/// A crash tests the recovery, even if it loses no data. With `floor.faults_fired`, any fault only has to fire.
+fn has_worked(plan: &Plan, planned: &PlannedFault, state: &State) -> bool {
+    let only_fires =
+        planned.fault.kind().meanwhile == ProcessState::Down || plan.floor.faults_fired > 0;
     state.effective.contains(&planned.id)
-        || planned.fault.kind().meanwhile == ProcessState::Down
-            && state.timeline.faults.iter().any(|span| span.id == planned.id)
+        || only_fires && state.timeline.faults.iter().any(|span| span.id == planned.id)
 }

@@ -9,7 +9,7 @@ use mettle_kernel::HAS_SHARED_WAKEUP;
 use mettle_plans::planner::failed_syncs;
 use mettle_reports::timeline::Leadership;
 use mettle_reports::verdict::{
-    self, FaultCount, Finding, NOT_CHECKED, Operations, Status, Verdict,
+    self, FaultCount, Finding, LEADER_CHANGES, NOT_CHECKED, Operations, Status, Verdict,
 };
 use mettle_scenarios::Plan;
 use mettle_world::member::Member;
@@ -35,8 +35,8 @@ pub(crate) const ERRORS: &str = "errors";
 pub(crate) const RESTARTS: &str = "restarts";
 pub(crate) const CAUGHT_PANICS: &str = "caught panics";
 pub(crate) const BUGGIFIED: &str = "buggified";
-/// Is present if a role of several nodes has had a leader.
-pub(crate) const LEADER_CHANGES: &str = "changes of leader";
+/// The calls that no fault would have excused. It is present if a sweep needs some.
+pub(crate) const STEADY_CALLS: &str = "steady calls";
 /// Precedes something that the test asks for, for the number of times that it worked.
 pub(crate) const REQUESTED: &str = "worked: ";
 /// Precedes a key that a node has published.
@@ -169,6 +169,9 @@ fn counters(
     );
     let requested = requested::counts(plan, system, state).into_iter();
     counters.extend(requested.map(|(what, count)| (format!("{REQUESTED}{what}"), count)));
+    if requested::needs_steady_calls(plan, system) {
+        counters.insert(STEADY_CALLS.to_owned(), state.service.examined);
+    }
     let may_change = |leader: &Leadership| {
         system.members_of(Some(system.role_name(Member::of(leader.member)))).len() > 1
     };

@@ -50,8 +50,9 @@ impl Workload for Opaque {
         Value::Null
     }
 
-    fn final_ops(&self, _: &mut Draw) -> Vec<Value> {
-        self.final_ops.clone()
+    fn final_ops(&self, draw: &mut Draw) -> Vec<Value> {
+        let default = draw.last_read.iter().filter(|_| self.final_ops.is_empty());
+        self.final_ops.iter().chain(default).cloned().collect()
     }
 
     fn describe(&self, op: &Value) -> serde_json::Result<(String, bool)> {

@@ -1,4 +1,5 @@
-//! Transfers between accounts. Each read must find the same total, and no negative balance.
+//! Transfers between accounts. Each read must follow from the transfers before it, with the same total and no negative
+//! balance.
 
 use serde::{Deserialize, Serialize};
 

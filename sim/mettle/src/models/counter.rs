@@ -1,4 +1,4 @@
-//! A counter that starts at 0. Each read must lie between the acknowledged increments and the attempted ones.
+//! A counter that starts at 0. Each read must be the sum of the adds before it.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,5 @@
-//! A lock whose fencing tokens must be unique, and rise in real time. Each connection is another owner.
+//! A lock with one holder at a time, whose fencing tokens are unique and rise in real time. Each connection is another
+//! owner.
 
 use serde::{Deserialize, Serialize};
 

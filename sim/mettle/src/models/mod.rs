@@ -165,12 +165,14 @@ pub struct Draw {
     contention: Option<Contention>,
     /// For the final operations, the keys that the plan's transactions use.
     pub(crate) used_keys: Vec<u64>,
+    /// For them too, the plan's last operation that only reads.
+    pub(crate) last_read: Option<serde_json::Value>,
 }
 
 impl Draw {
     /// Returns a source whose unique values follow `last_value`.
     pub(crate) fn new(stream: Stream, keys: u64, last_value: u64) -> Draw {
-        Draw { stream, keys, last_value, contention: None, used_keys: Vec::new() }
+        Draw { stream, keys, last_value, contention: None, used_keys: Vec::new(), last_read: None }
     }
 
     /// Returns a number below `limit`.

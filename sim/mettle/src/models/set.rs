@@ -1,4 +1,5 @@
-//! A set of numbers that only grows. Each read must have every acknowledged element, and no other than those attempted.
+//! A set of numbers that only grows. Each read must have every element that was acknowledged or read before it, and no
+//! other than those attempted.
 
 use serde::{Deserialize, Serialize};
 

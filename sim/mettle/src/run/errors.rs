@@ -53,6 +53,10 @@ pub(crate) struct Service {
 }
 
 impl Service {
+    pub(super) fn has_served(&self) -> bool {
+        self.first_success_ns.is_some()
+    }
+
     pub(super) fn expect_stale_connections(&mut self) {
         self.excused.clear();
     }

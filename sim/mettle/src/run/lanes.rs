@@ -132,6 +132,8 @@ impl Traffic {
         let mut draw = Draw::new(stream, plan.traffic.keys, FINAL_VALUES);
         let used_keys = planned.clone().flat_map(|step| keys_of(&step.request));
         draw.used_keys = used_keys.collect::<BTreeSet<u64>>().into_iter().collect();
+        let mut requests = planned.clone().map(|step| &step.request);
+        draw.last_read = requests.rfind(|op| !workload.access(op).0).cloned();
         let (at_ns, deadline_ns) = (plan.duration_ns, plan.traffic.deadline_ns);
         let mut source =
             Source { workload, draw, at_ns, deadline_ns, planned_steps: planned.count() };

@@ -69,13 +69,13 @@ impl Run {
         }
         let at_ns = self.world.now_ns();
         if !state.timeline.leaders.is_empty() {
-            // An election excuses errors only as the effect of something else. Otherwise endless ones would excuse all.
+            // An election is an excuse only as the effect of something else. Otherwise endless ones would excuse all.
             if self.explains_election(state) {
                 self.unsettle(state, member);
+                state.traffic.may_lose_writes(at_ns);
             } else {
                 state.unexplained_election_ns = Some(at_ns);
             }
-            state.traffic.may_lose_writes(at_ns);
         }
         if is_leader {
             let term = state.timeline.leaders.len() as u64 + 1;

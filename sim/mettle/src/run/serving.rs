@@ -28,7 +28,7 @@ struct Behaviour {
     last_success: Option<(Member, u64)>,
     has_several_servers: bool,
     has_failed: bool,
-    /// The nodes that have served, and those that have refused as the model allows any node to.
+    /// The nodes that have served, and those that have aborted a transaction, as any node may.
     servers: BTreeSet<Member>,
     refusers: BTreeSet<Member>,
 }
@@ -68,15 +68,13 @@ impl Run {
     ) {
         let state = &mut *self.state();
         let is_calm_since = |since_ns| !state.impairments.is_any_impaired(DISTURBED, since_ns);
-        if !is_calm_since(began_ns) {
+        // A client may answer the release of a lock that it does not hold by itself.
+        if !is_calm_since(began_ns) || *step.op == "release" {
             return;
         }
         let key = (self.system.role_name(member), step.is_write);
         let role = state.serving.roles.entry(key).or_default();
-        let may_abort = matches!(
-            self.system.workload.kind().standard(),
-            Some(Model::ListAppend | Model::RwRegister | Model::Bank | Model::Lock)
-        );
+        let may_abort = self.system.workload.kind().standard().is_some_and(Model::is_transactional);
         match answer {
             Answer::Ok(()) => {
                 let previous = role.last_success.replace((member, began_ns));
@@ -139,8 +137,11 @@ impl Run {
         let has_sent = |from, to| sent_ns(from, to).is_some_and(|at_ns| at_ns >= since_ns);
         let (has_replied, was_asked) = (has_sent(node, client), has_sent(client, node));
         let (state, now_ns) = (&mut *self.state(), self.world.now_ns());
-        let behaviour = state.serving.roles.get(&(self.system.role_name(member), step.is_write));
-        let must_succeed = behaviour.is_some_and(Behaviour::is_uniform);
+        let [reads, writes] = [false, true].map(|is_write| {
+            let behaviour = state.serving.roles.get(&(self.system.role_name(member), is_write));
+            behaviour.is_some_and(Behaviour::is_uniform)
+        });
+        let must_succeed = if step.is_write { writes } else { reads };
         state.serving.turn = has_replied.then_some((member, since_ns));
         match (answer, id) {
             (Answer::Unknown(error), _) if error == TIMED_OUT => {
@@ -152,6 +153,8 @@ impl Run {
                 state.traffic.finish(FINAL, now_ns);
             }
             _ if has_replied && !must_succeed => state.traffic.finish(FINAL, now_ns),
+            // A consumer cannot wait for new records on a node that need not take them.
+            (Answer::Ok(()), _) if has_replied && !writes => state.traffic.finish(FINAL, now_ns),
             (Answer::Unknown(error), _) => state.traffic.repeat(FINAL, quote(&error), now_ns),
             (_, Some(id)) if has_replied => state.traffic.settle(FINAL, id, now_ns),
             _ => {

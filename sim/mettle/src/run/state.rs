@@ -28,7 +28,7 @@ use super::sites::Sites;
 use super::triggers::Trap;
 use crate::known;
 use crate::node::Harness;
-use crate::rules::{Rules, violation};
+use crate::rules::{CONVERGE, NO_EXIT, NO_PANIC, Rules, SETUP, violation};
 use crate::stacks::Stacks;
 use crate::system::System;
 
@@ -135,15 +135,18 @@ impl State {
         found.map(|it| self.known.push(it)).is_some()
     }
 
-    /// Returns whether the system has got past its start: its setup has ended, and it has served, met a fault, or
-    /// stayed up.
-    pub(crate) fn has_started(&self) -> bool {
-        self.origin_ns.is_some_and(|origin_ns| {
-            origin_ns > 0
-                || self.service.succeeded > 0
-                || !self.timeline.faults.is_empty()
-                || self.timeline.end_ns > START_NS
-        })
+    /// Returns whether the run's first finding is that the system has not got past its start.
+    pub(crate) fn has_failed_to_start(&self, system: &System) -> bool {
+        let checks: &[&str] = match self.origin_ns {
+            None => &[SETUP, NO_EXIT, NO_PANIC],
+            Some(_) if system.has_model() && !self.service.has_served() => {
+                &[NO_EXIT, NO_PANIC, CONVERGE]
+            }
+            // Nothing else tells whether such a system has started.
+            Some(0) if !system.has_model() && self.timeline.end_ns <= START_NS => &[NO_EXIT],
+            Some(_) => &[],
+        };
+        self.findings.first().is_some_and(|first| checks.contains(&first.checker.as_str()))
     }
 
     pub(super) fn new(plan: &Plan, system: &System) -> State {

@@ -25,7 +25,7 @@ use crate::verdict::SHARING;
 pub enum Problem {
     /// A run violated a check, or was inconclusive.
     Failed(Box<Failure>),
-    /// There is no verdict: the test is set up wrongly, or the system left the simulation.
+    /// There is no verdict: the test is set up wrongly, its runs tested too little, or the system left the simulation.
     Error(String),
 }
 

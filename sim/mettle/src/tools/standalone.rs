@@ -73,7 +73,9 @@ fn as_test_program(file: &Path, words: &[OsString], arguments: Vec<OsString>) ->
         });
     }
     let report = arguments.iter().map(PathBuf::from).find(|it| it.join(program::FILE).is_file());
-    command::main(of_report(file, &report.unwrap_or_default()), arguments)
+    let report = report.unwrap_or_default();
+    let moved = recorded_file(&report).ok().flatten();
+    command::main(of_report(moved.as_deref().unwrap_or(file), &report), arguments)
 }
 
 /// Returns the system file of a report, if it has one.

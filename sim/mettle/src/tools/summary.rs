@@ -8,7 +8,7 @@ use mettle_kinds::ProcessState;
 use mettle_libc::DATA_DIR;
 use mettle_probes::hook::{Kind, Site, sites};
 use mettle_reports::sweep::KnownRuns;
-use mettle_reports::verdict::{NOT_CHECKED, Status, Verdict};
+use mettle_reports::verdict::{LEADER_CHANGES, NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::fault;
 use mettle_sweep::driver::Objection;
 use mettle_sweep::known;
@@ -16,12 +16,12 @@ use mettle_workloads::Tolerated;
 
 use super::runner::{Plans, Runner};
 use super::{Problem, Test};
-use crate::rules::{GRACEFUL_STOP, NO_ERROR, NO_HANG, OWN_CHECKS};
+use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
 use crate::verdict::{
-    ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, LEADER_CHANGES, PUBLISHED,
-    REQUESTED, RESTARTS, SYNCS, THREAD_SWITCHES, WAIVED,
+    ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, PUBLISHED, REQUESTED, RESTARTS,
+    STEADY_CALLS, SYNCS, THREAD_SWITCHES, WAIVED,
 };
-use crate::{fault_list, promises, requested, scenario};
+use crate::{fault_list, promises, scenario};
 
 /// Maximum number of sites other than `sometimes!` that are listed as never reached.
 const SHOWN_SITES: usize = 5;
@@ -114,12 +114,7 @@ impl Summary {
         let swarm = scenario.swarm.as_ref().filter(|swarm| swarm.faults.most() > 0);
         let is_system_file = test.system.rules.settings.is_some();
         let draws_all = if is_system_file { "`--faults all`" } else { "`.faults(\"all\")`" };
-        let system = &test.system;
-        let is_waived = [NO_ERROR, NO_HANG].iter().all(|it| system.rules.waived.contains(*it));
-        let has_quiet_periods = swarm.is_some() && system.has_model() && !system.is_engine();
         Ok(Summary {
-            requested: requested::drawn_actions(system).map(|action| (action, 0)).collect(),
-            steady_calls: (has_quiet_periods && !is_waived).then_some(0),
             names_faults: swarm.is_some() || !scenario.faults.is_empty(),
             draws_all: swarm.map(|swarm| {
                 let is_listed = |kind: &str| swarm.only.iter().any(|word| word == kind);
@@ -194,9 +189,12 @@ impl Summary {
         let examined = |name| verdict.examined.get(name).copied().unwrap_or(0);
         self.checks += OWN_CHECKS.into_iter().map(examined).sum::<u64>();
         self.stops += examined(GRACEFUL_STOP);
-        self.steady_calls = self.steady_calls.map(|calls| calls + examined(NO_ERROR));
-        if let Some(changes) = verdict.seen.get(LEADER_CHANGES) {
-            *self.leader_changes.get_or_insert(0) += changes;
+        for (name, total) in
+            [(STEADY_CALLS, &mut self.steady_calls), (LEADER_CHANGES, &mut self.leader_changes)]
+        {
+            if let Some(count) = verdict.seen.get(name) {
+                *total.get_or_insert(0) += count;
+            }
         }
         for (name, count) in &verdict.seen {
             if let Some(what) = name.strip_prefix(REQUESTED) {

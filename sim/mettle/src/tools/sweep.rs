@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use mettle_reports::sweep::page::table_sections;
 use mettle_reports::verdict::Status;
 use mettle_scenarios::Plan;
+use mettle_scenarios::settings::Floor;
 use mettle_sweep::driver::{
     self, Driver, Finished, Input, Objection, Output, Progress, Remarks, Review, Shrinking,
 };
@@ -174,7 +175,11 @@ impl Runner {
     pub(super) fn plan(&self, seed: u64) -> Result<Plan, String> {
         let scenario = match &self.plans {
             Plans::Drawn(scenario) => scenario,
-            Plans::Saved(plan) => return Ok(Plan { seed, ..Plan::clone(plan) }),
+            Plans::Saved(plan) => {
+                // Once its bug is fixed, a fault of the plan may have no effect.
+                let floor = Floor { traffic: BTreeMap::new(), ..plan.floor.clone() };
+                return Ok(Plan { seed, floor, ..Plan::clone(plan) });
+            }
         };
         let system = &self.test.system;
         let mut plan = planner::plan(scenario, seed, system);

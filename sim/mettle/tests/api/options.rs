@@ -61,7 +61,7 @@ fn the_final_operations_may_take_long_while_they_advance() {
 fn a_written_fault_that_never_fires_does_not_pass() {
     let faults = "{ kind = 'pause', at = '1s', for = '10ms' }, { kind = 'kill', after = 'probe:sync started' }";
     let sim = short(Sim::engine::<Cache>(1), 1, faults);
-    rejects(sim, "`kill` of [[fault]] number 2 worked in no run");
+    rejects(sim, "step 1 of [[fault]] 2 (`kill`) worked in no run");
 }
 
 #[test]

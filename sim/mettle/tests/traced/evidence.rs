@@ -19,7 +19,7 @@ fn an_action_a_leader_test_and_a_written_fault_must_work_in_some_run() {
     sweep("leader-found", "leader.line = 'up'", 0, "3 runs passed");
     sweep("leader-typo", "leader.line = 'UP'", 3, "the `leader` test of the role `node` worked");
     let idle = "[[fault]]\nkind = 'sync_error'\nat = '100ms'";
-    sweep("fault-idle", idle, 3, "`sync_error` of [[fault]] number 1 worked in no run");
+    sweep("fault-idle", idle, 3, "step 1 of [[fault]] 1 (`sync_error`) worked in no run");
 }
 
 #[test(needs(PTRACE))]

@@ -58,7 +58,7 @@ fn a_mistake_of_a_client_is_named_for_any_model() {
     for (name, model, rest, code, part) in [
         ("quoted", "set", r#""ok":["1"]"#, 1, "the client must return numbers, and not strings"),
         ("stepless", "list-append", r#""ok":[]"#, 1, "expected the steps of the request"),
-        ("refusing", "set", r#""fail":"syntax error""#, 2, "it is rejected: syntax error"),
+        ("refusing", "set", r#""fail":"syntax error""#, 4, "it is rejected: syntax error"),
     ] {
         run(name, &[IDLE, &clients(rest), &format!("model = '{model}'")], code, &[part]);
     }
@@ -79,7 +79,7 @@ fn a_client_that_prints_nothing_is_told_to_flush() {
     };
     project("unflushed", "while read line; do :; done").prints("run s.toml", 4, &["flush"]);
     // This one may be waiting for the server.
-    project("blocked", "read line; sleep 99").prints("run s.toml", 2, &["cannot connect"]);
+    project("blocked", "read line; sleep 99").prints("run s.toml", 4, &["cannot connect"]);
 }
 
 #[test(needs(PTRACE))]

@@ -302,6 +302,7 @@ static const char *refusal(const char *request) {
     if (has_late_flaw("errors") || (is_last && has_late_flaw("one-node-errors"))) return "\"unknown\":\"internal error\"";
     if (is_write(request) && (has_late_flaw("read-only") || (is_last && has_late_flaw("one-node-read-only"))))
         return "\"fail\":\"read-only\"";
+    if (node != 1 && getenv("READ_REPLICAS") && is_write(request)) return "\"fail\":\"a replica\"";
     if (node != 1 && getenv("ONLY_LEADER")) return "\"unknown\":\"not the leader\"";
     return half_term() % 2 == 0 ? "\"unknown\":\"no leader\"" : NULL;
 }

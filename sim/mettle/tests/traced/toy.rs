@@ -147,6 +147,16 @@ fn a_follower_may_fail_all_dequeues_and_hides_no_loss() {
     project.prints(&format!("{run} --set flaw=forgets"), 1, &["lost"]);
 }
 
+#[test(needs(PTRACE), slow)]
+fn each_model_passes_with_followers_that_refuse_writes_or_everything() {
+    let project = toy("toy-replicas");
+    for (model, only) in
+        MODELS.iter().flat_map(|model| [(model, "READ_REPLICAS"), (model, "ONLY_LEADER")])
+    {
+        project.prints(&format!("{} --set only={only}", sweep(2, model, "none")), 0, &[]);
+    }
+}
+
 #[test(needs(PTRACE))]
 fn each_key_and_each_node_must_take_writes() {
     let project = toy("toy-writes");
