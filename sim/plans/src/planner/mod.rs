@@ -161,7 +161,7 @@ fn uncompressed(
 /// If more settings than this were drawn, the summary shows only `members` and `clients`.
 const DRAWN_MOST: usize = 6;
 /// The most kinds of fault that it names.
-const KINDS_MOST: usize = 16;
+const KINDS_MOST: usize = 14;
 
 /// Summarizes the values that `seed` draws for the scenario's ranges. Returns `None` if the scenario has no ranges.
 pub fn drawn(scenario: &Scenario, seed: u64, probes: &[&str]) -> Option<String> {
