@@ -1,4 +1,4 @@
-//! Adds a fault that outlasts the system's timeouts. A swarm's other faults may all end before a lease does, and a
+//! Adds faults that outlast the system's timeouts. A swarm's other faults may all end before a lease does, and a
 //! failover would then never run.
 
 use mettle_plans::planner::heal_by;
@@ -8,68 +8,91 @@ use mettle_scenarios::time::{LONGEST_NS, MILLISECOND, SECOND};
 use mettle_scenarios::{Plan, Scenario};
 use mettle_world::stream::Streams;
 
-use crate::scenario::{SLOW_WRITE, draws};
+use crate::scenario::{WRITE_UNDER_WAY, draws};
 use crate::system::System;
 
-/// The fault's id. It is above those of a scenario and its swarm, and below those of actions.
+/// The id of the first. It is above those of a scenario and its swarm, and below those of actions.
 pub(crate) const ID: u32 = 2_900_000_000;
-/// How long it may wait for a leader or for a slow write (ns).
+/// How long one may wait for a leader or for a write (ns).
 const WAIT_NS: u64 = 3 * SECOND;
+/// Few moments of a write matter, so the faults that aim at one repeat for up to this long (ns), and this often.
+const SERIES_NS: u64 = 24 * SECOND;
+const SERIES_MAX: u64 = 3;
 
-/// Adds the fault to the plan of every other seed, and lengthens the traffic for it.
-pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System) {
-    let kinds = kinds(plan, scenario);
-    if system.is_engine() || plan.seed.is_multiple_of(2) || kinds.is_empty() {
-        return;
+/// The long faults of a seed.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Style {
+    /// One fault on the leader, longer than the time to recover.
+    Failover,
+    /// The same, for most of the time to converge. The test may not have said how long its system's timeouts are.
+    Outage,
+    /// A series that silences a node in the middle of a write. It may hold a lease, and act on that when it returns.
+    Interruptions,
+}
+
+impl Style {
+    pub(crate) fn of(seed: u64) -> Option<Style> {
+        match seed % 8 {
+            1 => Some(Style::Failover),
+            5 => Some(Style::Outage),
+            3 | 7 => Some(Style::Interruptions),
+            _ => None,
+        }
     }
+}
+
+/// Adds a seed's long faults to its plan, and lengthens the traffic for them.
+pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System) {
+    let Some(style) = Style::of(plan.seed).filter(|_| !system.is_engine()) else { return };
+    let is_aimed = style == Style::Interruptions && system.has_model();
+    let kinds = kinds(plan, scenario, is_aimed);
     let mut stream = Streams::new(plan.seed).open("plan long fault", 0, 0);
-    let fault = kinds[stream.below(kinds.len() as u64) as usize].clone();
     let (others_ns, recovery_ns) = (plan.duration_ns, system.rules.recovery_ns);
-    let at_ns = stream.between(others_ns / 2, others_ns);
-    let mut duration_ns =
-        stream.between(recovery_ns + recovery_ns / 10, recovery_ns + recovery_ns / 2);
-    if plan.seed % 8 == 7 {
-        // The test may not have said how long its system's timeouts are.
+    let first_ns = stream.between(others_ns / 2, others_ns);
+    let mut duration_ns = stream.between(recovery_ns * 11 / 10, recovery_ns * 3 / 2);
+    if style == Style::Outage {
         duration_ns = duration_ns.max(stream.between(plan.converge_ns * 3 / 4, plan.converge_ns));
     }
+    let count = if is_aimed { (SERIES_NS / duration_ns.max(1)).clamp(1, SERIES_MAX) } else { 1 };
+    let period_ns = WAIT_NS + duration_ns;
     // A node that returns must meet some traffic while it still believes that it leads.
-    let end_ns = at_ns + WAIT_NS + duration_ns + plan.traffic.deadline_ns;
-    if end_ns > LONGEST_NS {
+    let end_ns = first_ns + count * period_ns + plan.traffic.deadline_ns;
+    if kinds.is_empty() || end_ns > LONGEST_NS {
         return;
     }
     heal_by(plan, others_ns);
     plan.duration_ns = others_ns.max(end_ns.next_multiple_of(MILLISECOND));
     // With exponential backoff, the next attempt may be as far away as the fault was long.
     plan.converge_ns = plan.converge_ns.max(duration_ns + recovery_ns);
-
-    // A node that is in the middle of a write may hold a lease, and act on it when it returns.
-    let start = (plan.seed % 4 == 3 && system.has_model()).then(|| Start {
-        follows: None,
-        after: Some(Trigger::Probe(SLOW_WRITE.to_owned())),
-        skip: 0,
-        delay_ns: 0,
-        until_ns: at_ns + WAIT_NS,
-    });
     let has_leader_test = system.roles().iter().any(|role| role.leader.is_some());
-    let group = if start.is_some() && !has_leader_test { Group::Struck } else { Group::Leader };
-    let target = Target::Group(group);
-    plan.faults.push(PlannedFault { id: ID, fault, target, at_ns, duration_ns, name: None, start });
+    let group = if is_aimed && !has_leader_test { Group::Struck } else { Group::Leader };
+    for number in 0..count {
+        let at_ns = first_ns + number * period_ns;
+        let start = is_aimed.then(|| Start {
+            follows: None,
+            after: Some(Trigger::Probe(WRITE_UNDER_WAY.to_owned())),
+            skip: 0,
+            delay_ns: 0,
+            until_ns: at_ns + WAIT_NS,
+        });
+        let (id, target) = (ID + number as u32, Target::Group(group));
+        let fault = kinds[stream.below(kinds.len() as u64) as usize].clone();
+        plan.faults.push(PlannedFault { id, fault, target, at_ns, duration_ns, name: None, start });
+    }
     plan.faults.sort_by_key(|planned| (planned.at_ns, planned.id));
 }
 
-/// Returns the kinds of the scenario's swarm that silence a node. A pause comes twice, because the node then
-/// acts on what it knew before.
-fn kinds(plan: &Plan, scenario: &Scenario) -> Vec<Fault> {
-    let mut kinds: Vec<Fault> = vec![
-        ProcessFault::Pause.into(),
-        ProcessFault::Pause.into(),
-        ProcessFault::Kill.into(),
-        ProcessFault::PowerLoss { unsynced: plan.disk.unsynced }.into(),
-    ];
-    if plan.members > 1 {
-        kinds.extend([NetworkFault::Partition, NetworkFault::Isolate].map(Fault::Network));
-    }
+/// Returns the kinds of the scenario's swarm that silence a node. With `must_survive`, a crash is only the last resort.
+fn kinds(plan: &Plan, scenario: &Scenario, must_survive: bool) -> Vec<Fault> {
     let swarm = scenario.swarm.as_ref().filter(|swarm| swarm.faults.most() > 0);
-    kinds.retain(|fault| swarm.is_some_and(|swarm| draws(swarm, fault.word())));
+    let is_drawn = |fault: &Fault| swarm.is_some_and(|swarm| draws(swarm, fault.word()));
+    let cuts = [NetworkFault::Partition, NetworkFault::Isolate].map(Fault::Network);
+    let cuts = cuts.into_iter().filter(|_| plan.members > 1);
+    let mut kinds: Vec<Fault> = cuts.chain([ProcessFault::Pause.into()]).filter(is_drawn).collect();
+    if !must_survive || kinds.is_empty() {
+        let power_loss = ProcessFault::PowerLoss { unsynced: plan.disk.unsynced };
+        kinds
+            .extend([ProcessFault::Kill, power_loss].map(Fault::from).into_iter().filter(is_drawn));
+    }
     kinds
 }

@@ -15,6 +15,7 @@ use mettle_scenarios::{Loader, Plan, Scenario};
 use mettle_world::stream::Streams;
 use serde_json::Value;
 
+use crate::long_fault::Style;
 use crate::requested::QUIET_PERIODS;
 use crate::scenario::{
     NODES_MAX, PROBES, draws, names_of, node_probes, probe, probes, require_topology,
@@ -135,7 +136,8 @@ fn is_quiet_first(plan: &Plan, scenario: &Scenario, system: &System) -> bool {
     let has_fixed_times = !scenario.faults.is_empty()
         || system.roles().iter().any(Role::joins_later)
         || system.rules.buggify_ns > 0 && !names_of(Kind::Buggify).is_empty();
-    plan.seed % 4 == 3 && !has_fixed_times
+    // After the longest faults, a quiet period would have to be as long again.
+    matches!(Style::of(plan.seed), Some(Style::Outage | Style::Interruptions)) && !has_fixed_times
 }
 
 /// A device writes a sector whole, and stores rely on that. So a drawn power loss tears one only if the test asks for

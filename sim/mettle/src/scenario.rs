@@ -29,8 +29,8 @@ pub(crate) type Options = BTreeMap<&'static str, String>;
 /// The probe of a node's start.
 pub(crate) const STARTED: &str = "process started";
 
-/// The probe of a client's write that has taken longer than most. The node that the client has asked raises it.
-pub(crate) const SLOW_WRITE: &str = "slow write";
+/// The probe of a client's write that has no answer yet. The node that the client has asked raises it.
+pub(crate) const WRITE_UNDER_WAY: &str = "write under way";
 
 /// The events of the world that a fault can wait for, as `after = "probe:NAME"`.
 pub(crate) const PROBES: [&str; 8] = [
@@ -64,7 +64,7 @@ pub(crate) fn node_probes(system: &System) -> Vec<&'static str> {
 
 /// Returns all probes that a fault can wait for.
 pub(crate) fn probes(system: &System) -> Vec<&'static str> {
-    [node_probes(system), vec![SLOW_WRITE]].concat()
+    [node_probes(system), vec![WRITE_UNDER_WAY]].concat()
 }
 
 /// Returns whether a swarm lists a kind of fault.

@@ -52,11 +52,11 @@ impl Pending {
         self.end(FIRST_SCRIPT + script as u16, now_ns);
     }
 
-    /// Returns the records of the pending writes that were called at `at_ns` or earlier.
-    pub(super) fn writes_begun_by(&self, at_ns: u64) -> Vec<usize> {
-        let calls = self.by_lane.values().filter(|call| call.began_ns <= at_ns);
+    /// Returns the record of the oldest pending write that was called at `since_ns` or later.
+    pub(super) fn first_write_since(&self, since_ns: u64) -> Option<usize> {
+        let calls = self.by_lane.values().filter(|call| since_ns <= call.began_ns);
         let steps = calls.filter_map(|call| call.step.as_ref());
-        steps.filter(|(step, _)| step.is_write).map(|(_, record)| *record).collect()
+        steps.filter(|(step, _)| step.is_write).map(|(_, record)| *record).min()
     }
 
     pub(super) fn end(&mut self, lane: u16, now_ns: u64) {

@@ -9,7 +9,7 @@
 //! | `programs`, `client_program`, `checker_program`, `assertions` | run helpers, clients and checkers that are programs, and read what programs report |
 //! | `setup`, `scripts`, `node_scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
 //! | `lanes`, `read_back`, `finale`, `traffic` | hold and issue the operations: planned, after each restart, and final |
-//! | `triggers`, `slow_writes`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
+//! | `triggers`, `pending_writes`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
 //! | `leaders`, `actions` | follow which node leads, and take an operator's steps |
 //! | `crash_log` | records the crashes, for the report and for `export` |
 //! | `still` | stops a run at a chosen time, and describes its nodes |
@@ -39,6 +39,7 @@ mod leaders;
 mod misplaced_data;
 mod node_scripts;
 mod nodes;
+mod pending_writes;
 mod programs;
 mod progress;
 mod published;
@@ -48,7 +49,6 @@ mod scripts;
 mod serving;
 mod setup;
 mod sites;
-mod slow_writes;
 mod state;
 mod still;
 mod stops;

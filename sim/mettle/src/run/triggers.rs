@@ -5,7 +5,7 @@ use mettle_scenarios::fault::{Group, Trigger};
 use mettle_world::member::Member;
 
 use super::{Run, State};
-use crate::scenario::SLOW_WRITE;
+use crate::scenario::WRITE_UNDER_WAY;
 
 pub(super) struct Trap {
     pub(super) trigger: Trigger,
@@ -40,8 +40,8 @@ impl Run {
         skip: u64,
         until_ns: u64,
     ) -> Option<()> {
-        if matches!(&trap.trigger, Trigger::Probe(name) if name == SLOW_WRITE) {
-            self.world.spawn(self.clone().watch_slow_writes(id, until_ns));
+        if matches!(&trap.trigger, Trigger::Probe(name) if name == WRITE_UNDER_WAY) {
+            self.world.spawn(self.clone().sample_writes(id, until_ns));
         }
         self.state().traps.push(trap, skip, Some(id), id);
         self.during_traffic(until_ns, |state| state.triggered.contains(&id)).await;
