@@ -2,7 +2,9 @@
 //! failover would then never run.
 
 use mettle_plans::planner::heal_by;
-use mettle_scenarios::fault::{Fault, Group, NetworkFault, ProcessFault, Start, Target, Trigger};
+use mettle_scenarios::fault::{
+    ClockFault, Fault, Group, NetworkFault, ProcessFault, Start, Target, Trigger,
+};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::{LONGEST_NS, MILLISECOND, SECOND};
 use mettle_scenarios::{Plan, Scenario};
@@ -13,6 +15,8 @@ use crate::system::System;
 
 /// The id of the first. It is above those of a scenario and its swarm, and below those of actions.
 pub(crate) const ID: u32 = 2_900_000_000;
+/// The name of the first, if another fault waits for it.
+const FIRST: &str = "long-fault";
 /// How long one may wait for a leader or for a write (ns).
 const WAIT_NS: u64 = 3 * SECOND;
 /// Few moments of a write matter, so the faults that aim at one repeat for up to this long (ns), and this often.
@@ -66,6 +70,7 @@ pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System) {
     plan.converge_ns = plan.converge_ns.max(duration_ns + recovery_ns);
     let has_leader_test = system.roles().iter().any(|role| role.leader.is_some());
     let group = if is_aimed && !has_leader_test { Group::Struck } else { Group::Leader };
+    let stops_clock = is_drawn(scenario, &ClockFault::ClockFreeze.into()) && stream.below(2) == 0;
     for number in 0..count {
         let at_ns = first_ns + number * period_ns;
         let start = is_aimed.then(|| Start {
@@ -76,16 +81,39 @@ pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System) {
             until_ns: at_ns + WAIT_NS,
         });
         let (id, target) = (ID + number as u32, Target::Group(group));
+        let name = (number == 0 && stops_clock).then(|| FIRST.to_owned());
         let fault = kinds[stream.below(kinds.len() as u64) as usize].clone();
-        plan.faults.push(PlannedFault { id, fault, target, at_ns, duration_ns, name: None, start });
+        plan.faults.push(PlannedFault { id, fault, target, at_ns, duration_ns, name, start });
+    }
+    if stops_clock {
+        plan.faults.push(stopped_clock(first_ns, count * period_ns));
     }
     plan.faults.sort_by_key(|planned| (planned.at_ns, planned.id));
 }
 
+/// Stops the wall clock of the node that the first long fault strikes. A lease by that clock then seems to last.
+fn stopped_clock(at_ns: u64, duration_ns: u64) -> PlannedFault {
+    let after = Some(Trigger::Fault(FIRST.to_owned()));
+    let start = Start { follows: None, after, skip: 0, delay_ns: 0, until_ns: at_ns + WAIT_NS };
+    PlannedFault {
+        id: ID + SERIES_MAX as u32,
+        fault: ClockFault::ClockFreeze.into(),
+        target: Target::Group(Group::Struck),
+        // It must be waiting when that fault begins.
+        at_ns: at_ns.saturating_sub(MILLISECOND),
+        duration_ns,
+        name: None,
+        start: Some(start),
+    }
+}
+
+fn is_drawn(scenario: &Scenario, fault: &Fault) -> bool {
+    scenario.swarm.as_ref().is_some_and(|it| it.faults.most() > 0 && draws(it, fault.word()))
+}
+
 /// Returns the kinds of the scenario's swarm that silence a node. With `must_survive`, a crash is only the last resort.
 fn kinds(plan: &Plan, scenario: &Scenario, must_survive: bool) -> Vec<Fault> {
-    let swarm = scenario.swarm.as_ref().filter(|swarm| swarm.faults.most() > 0);
-    let is_drawn = |fault: &Fault| swarm.is_some_and(|swarm| draws(swarm, fault.word()));
+    let is_drawn = |fault: &Fault| is_drawn(scenario, fault);
     let cuts = [NetworkFault::Partition, NetworkFault::Isolate].map(Fault::Network);
     let cuts = cuts.into_iter().filter(|_| plan.members > 1);
     let mut kinds: Vec<Fault> = cuts.chain([ProcessFault::Pause.into()]).filter(is_drawn).collect();
