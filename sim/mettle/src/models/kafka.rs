@@ -50,7 +50,8 @@ impl Model for Kafka {
 
     fn final_ops(draw: &mut Draw) -> Vec<Op> {
         let read = Op::Read((0..draw.keys()).collect());
-        [read].into_iter().chain((0..draw.keys()).map(|key| Op::Send(key, draw.unique()))).collect()
+        let sends = (0..draw.keys()).map(|key| Op::Send(key, draw.unique()));
+        [read.clone()].into_iter().chain(sends).chain([read]).collect()
     }
 
     fn record(op: &Op, _: Option<&Reply>) -> Option<()> {
