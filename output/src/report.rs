@@ -11,7 +11,10 @@ const MARKS: [(&str, Kind); 3] =
     [("plan.json", Kind::Plan), ("verdict.json", Kind::Verdict), ("shrink.ndjson", Kind::Journal)];
 /// These also occur outside of reports.
 const SHARED: [(&str, Kind); 2] = [("index.html", Kind::Page), ("program.json", Kind::Program)];
-const OTHERS: [&str; 22] = [
+/// Only the simulator of etcd's API writes these. A report of another system has [`OPTIONS`].
+const OF_SIMULATOR: [&str; 3] = ["known.toml", "scenario.toml", "test.rs"];
+const OPTIONS: &str = "options.json";
+const OTHERS: [&str; 19] = [
     "core",
     "error.txt",
     "excerpt.json",
@@ -21,15 +24,12 @@ const OTHERS: [&str; 22] = [
     "history.ndjson",
     "history.raw.ndjson",
     "history.txt",
-    "known.toml",
     "log.txt",
-    "options.json",
+    OPTIONS,
     "origin.json",
-    "scenario.toml",
     "server.json",
     "shrink.journal",
     "stacks.txt",
-    "test.rs",
     "trace.ndjson",
     "trace.txt",
     "why.journal",
@@ -53,7 +53,8 @@ fn has_report_name(path: &Path) -> bool {
         name.strip_prefix('m').and_then(|it| it.strip_suffix(".log")).is_some_and(is_number);
     let is_core =
         name.strip_prefix("core-m").and_then(|it| it.split('-').next()).is_some_and(is_number);
-    OTHERS.contains(&&*name) || is_log || is_core
+    let is_of_simulator = OF_SIMULATOR.contains(&&*name) && !path.with_file_name(OPTIONS).exists();
+    OTHERS.contains(&&*name) || is_log || is_core || is_of_simulator
 }
 
 fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
@@ -93,8 +94,10 @@ pub fn remove(directory: &Path) {
     if !is_report(directory) {
         return;
     }
-    for path in entries(directory) {
-        if has_report_name(&path) {
+    // What belongs to the report depends on its other files.
+    let files: Vec<_> = entries(directory).map(|path| (has_report_name(&path), path)).collect();
+    for (is_own, path) in files {
+        if is_own {
             let _ = fs::remove_file(path);
         } else if INNER.iter().any(|name| path.ends_with(name)) && !path.is_symlink() {
             remove(&path);
