@@ -1,5 +1,6 @@
 //! The protocol between a test and the child process that performs one run.
 
+use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::ops::Range;
 use std::path::PathBuf;
@@ -19,7 +20,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::crash::Crash;
 use crate::executables::Executables;
-use crate::executables::file_policy::Pinned;
+use crate::executables::file_policy::{Correction, Pinned};
 use crate::rules::Rules;
 
 /// The argument that makes a test a child.
@@ -49,6 +50,8 @@ pub(crate) struct Job {
     pub(crate) loops: Vec<[u64; 2]>,
     /// What they have shown about the words of the commands.
     pub(crate) meanings: Meanings,
+    /// The words whose files a program rewrites often, and without which the system does not start.
+    pub(crate) needed: BTreeSet<String>,
     pub(crate) pinned: Pinned,
     #[serde(skip)]
     pub(crate) observation: Observation,
@@ -145,8 +148,7 @@ pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> Result<T,
 pub(crate) struct Aborted {
     pub(crate) reason: String,
     pub(crate) stuck: Option<Stuck>,
-    /// A word of a command that was guessed wrongly, and whether it is an input.
-    pub(crate) correction: Option<(String, bool)>,
+    pub(crate) correction: Option<Correction>,
 }
 
 /// A computation that would not end. Another attempt at the run can avoid it.

@@ -206,7 +206,7 @@ fn child(find: impl FnOnce(&Job) -> Result<Test, String>) -> ! {
                 job.site
             ));
         }
-        crate::executables::file_policy::apply(job.pinned.clone(), &test.file_words);
+        crate::executables::file_policy::apply(job.pinned.clone(), &test.file_words, &job.needed);
         let system = System { rules: job.rules.clone(), ..test.system };
         crate::report::perform(&job, &system, &mut input)
     });

@@ -19,6 +19,7 @@ use mettle_sweep::child::{self, Cost};
 use super::arguments::Arguments;
 use super::{Problem, Test, say};
 use crate::executables::Executables;
+use crate::executables::file_policy::Correction;
 use crate::executables::file_policy::Pinned;
 use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER, Stuck};
 use crate::scenario::Source;
@@ -202,6 +203,7 @@ impl Runner {
             delays: Vec::new(),
             loops: Vec::new(),
             meanings: Meanings::new(),
+            needed: BTreeSet::new(),
             pinned: self.pinned.clone(),
             observation: job::Observation::default(),
             output: job::Output::default(),
@@ -266,14 +268,8 @@ impl Runner {
             Ok(judged) => {
                 Ok(Judged { real_time: Duration::from_secs_f64(cost.wall_seconds), ..judged })
             }
-            // A word that is no input stays so, which ends the corrections.
-            Err(Aborted { correction: Some((word, is_input)), .. }) => {
-                if !is_input {
-                    warn_of_data(&word);
-                }
-                let mut job = job.clone();
-                job.meanings.insert(word, is_input);
-                self.run_and_add(&job, total)
+            Err(Aborted { correction: Some(correction), .. }) => {
+                self.correct(job, correction, total)
             }
             Err(Aborted { stuck: Some(Stuck::Counting(site)), .. })
                 if job.loops.len() < LOOPS_MAX && !job.loops.contains(&site) =>
@@ -289,6 +285,28 @@ impl Runner {
             }
             Err(Aborted { reason, .. }) => Err(failed(reason)),
         }
+    }
+
+    /// Repeats a run with another meaning of a word. One that is no input stays so, which ends the corrections.
+    fn correct(
+        &self,
+        job: &Job,
+        correction: Correction,
+        total: &mut Cost,
+    ) -> Result<Judged, Problem> {
+        let Correction { word, is_input, is_tentative } = correction;
+        let mut next = job.clone();
+        next.meanings.insert(word.clone(), is_input);
+        let result = self.run_and_add(&next, total);
+        if is_tentative && result.as_ref().is_ok_and(|judged| judged.has_failed_to_start) {
+            let mut next = job.clone();
+            next.needed.insert(word);
+            return self.run_and_add(&next, total);
+        }
+        if !is_input {
+            warn_of_data(&word);
+        }
+        result
     }
 
     fn child(&self, job: &Job) -> io::Result<(Output, Cost)> {

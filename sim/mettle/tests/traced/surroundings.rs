@@ -183,6 +183,18 @@ fn an_argument_stands_for_a_file_only_if_the_program_expects_one() {
         ("store", "old", "[ -e $0 ]; echo new >$0; cat $0", "store: new"),
         ("Serverfile", "old", "cat $0", "/app/Serverfile: old"),
         ("server.conf", "old", "cat $0; echo new >$0", "/app/server.conf: old"),
+        (
+            "store.json",
+            "old",
+            "cat $0; for i in $(seq 9); do echo new >$0; done; cat $0",
+            "store.json: new",
+        ),
+        (
+            "server.conf",
+            "old",
+            "cat $0 || kill $$; for i in $(seq 9); do echo new >$0; done",
+            "/app/server.conf: old",
+        ),
     ] {
         let role = format!(
             "[[role]]\ncommand = ['sh', '-c', 'echo got $0: $({work}); sleep 99', '{word}']"
