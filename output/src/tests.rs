@@ -86,6 +86,25 @@ fn a_log_belongs_to_mettle_only_beside_its_plan() {
 }
 
 #[test]
+fn a_list_of_known_failures_belongs_only_to_a_report_of_the_simulator() {
+    let files = [
+        ("etcd/plan.json", PLAN),
+        ("etcd/known.toml", "ours"),
+        ("redis/plan.json", PLAN),
+        ("redis/options.json", "{}"),
+        ("redis/known.toml", "theirs"),
+    ];
+    let scratch = Scratch::with("lists", &files);
+
+    for name in ["etcd", "redis"] {
+        report::remove(&scratch.0.join(name));
+    }
+
+    let kept = files.map(|(path, _)| scratch.0.join(path).exists());
+    assert_eq!(kept, [false, false, false, false, true]);
+}
+
+#[test]
 fn a_directory_is_output_if_all_of_its_files_are() {
     let files = [
         ("target/x/seed-1/plan.json", PLAN),
