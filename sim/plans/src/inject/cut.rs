@@ -29,7 +29,9 @@ pub async fn run(
         CutFault::Swizzle => return swizzle(run, planned, resolved, &mut stream).await,
     };
     let cut = Disturbance { directions, fault: LinkFault::Cut };
-    hold(run, planned, resolved, cut, |effect: NetEffect| effect.bytes_held > 0).await;
+    // A cut that begins before any connection exists holds no bytes.
+    let has_cut = |effect: NetEffect| effect.bytes_held > 0 || effect.dials_hung > 0;
+    hold(run, planned, resolved, cut, has_cut).await;
 }
 
 /// Names the sides that fault `id` separates in a cluster of `members`, or returns `None` if it is no partition.

@@ -34,6 +34,7 @@ mod snapshot_save;
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_checker::history::{CompactRequest, Request};
 use mettle_plans::target::ResolvedTarget;
+use mettle_platform::transport::never_sent;
 use mettle_scenarios::fault::OperatorAction;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_world::host::ClientNumber;
@@ -157,12 +158,22 @@ impl Operator {
         }
     }
 
-    /// Defragments the members one at a time, as etcd's documentation recommends.
+    /// Defragments the members one at a time, as etcd's documentation recommends. Returns whether any began:
+    /// a scenario may interrupt it on purpose.
     async fn defragment(&self, resolved: &ResolvedTarget) -> bool {
         let mut is_done = false;
         for member in &resolved.group {
             let deadline_ns = self.run.spec.traffic.deadline_ns;
-            is_done |= self.client.defragment(*member, deadline_ns).await.is_ok();
+            let is_running = self.run.cluster.running().contains(member);
+            is_done |= match self.client.defragment(*member, deadline_ns).await {
+                Ok(()) => true,
+                // Any error of the server itself is a refusal.
+                Err(status) => {
+                    is_running
+                        && !never_sent(&status)
+                        && !status.message().starts_with("etcdserver:")
+                }
+            };
         }
         is_done
     }
