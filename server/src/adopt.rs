@@ -20,7 +20,7 @@ use crate::flags::Flags;
 use crate::server;
 use crate::snapshot_command::{Disk, MEMBER, Target};
 use directory::TAKEN;
-pub use directory::prepare;
+pub use directory::{keep_etcd_out, prepare};
 
 /// Converts etcd's data in the data directory, and returns a summary for the log. Call [`prepare`] first.
 ///

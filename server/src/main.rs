@@ -69,7 +69,7 @@ mod real {
         if args.next_if(|arg| arg == "proxy" || arg == "grpc-proxy").is_some() {
             return proxy(args);
         }
-        let ParsedFlags { flags, warnings } = match flags::read(args, environment()) {
+        let ParsedFlags { flags, warnings, .. } = match flags::read(args, environment()) {
             Ok(started) => started,
             Err(why) => return refuse(why),
         };
@@ -133,6 +133,7 @@ mod real {
         for (addr, url) in flags.sockets() {
             platform.net.named(addr, url);
         }
+        adopt::keep_etcd_out(&data_dir);
         // Hold the data directory lock until the state file is closed.
         let _lock = platform.disk.clone();
         let version = env!("CARGO_PKG_VERSION");

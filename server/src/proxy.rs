@@ -10,6 +10,7 @@ mod caller;
 #[cfg(not(madsim))]
 pub mod command;
 mod config;
+mod confined;
 mod forward;
 mod inflow;
 mod kv;

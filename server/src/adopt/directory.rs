@@ -17,16 +17,17 @@ use crate::snapshot_command::{MEMBER, TAKEOVER_MARKER, has_entries, has_segments
 /// The name of etcd's directory after a takeover.
 pub(super) const TAKEN: &str = "member.etcd";
 
-/// The contents of the guard file, which replaces etcd's `member/` directory so that etcd cannot start.
+/// The contents of the guard file, which stands in the place of etcd's `member/` directory so that etcd cannot start.
 const GUARD: &str = "\
-mettled has taken over this data directory. etcd's files are in member.etcd/.
+This data directory belongs to mettled.
 This file makes etcd fail to start here. Without it, etcd would serve an empty store.
 
 To go back to etcd with the current data, stop mettled, run
   mettled snapshot save FILE --data-dir DIR
 and restore FILE into a new directory with `etcdutl snapshot restore`.
 
-To go back to the data as of the takeover, without any later write, stop mettled and run in this directory
+If mettled took the directory over from etcd, etcd's files are in member.etcd/. To go back to them, without any later
+write, stop mettled and run in this directory
   rm member && mv member.etcd member
 ";
 
@@ -73,11 +74,15 @@ pub fn prepare(flags: &Flags) -> Result<bool, String> {
             wal_dir.display()
         ));
     }
+    Ok(false)
+}
+
+/// Keeps etcd from starting in a data directory of this server.
+pub fn keep_etcd_out(data_dir: &Path) {
     // A full disk must not keep the member from starting.
-    if was_taken && let Err(error) = guard(&data_dir) {
+    if let Err(error) = guard(data_dir) {
         tracing::warn!(%error, "cannot create the file that keeps etcd from starting in the data directory");
     }
-    Ok(false)
 }
 
 /// Returns this server's WAL directory.

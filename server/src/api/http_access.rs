@@ -19,15 +19,16 @@ use tower_service::Service;
 use super::{gateway, no_page};
 
 const WRONG_HOST: &str = "the Host header is not in --host-whitelist; add it, or use TLS\n";
+const WRONG_ORIGIN: &str = "the Origin header is not in --cors; add it to allow that web page\n";
 const COMMON_NAME: &str = "CommonName of client sending a request against gateway will be ignored and not used as expected\n";
 
-/// The restrictions on plain HTTP. The default has none.
+/// The restrictions on plain HTTP. The default refuses only web pages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct HttpConfig {
     /// The host names that a request without TLS may name (`--host-whitelist`); `None` allows any.
     pub hosts: Option<Vec<String>>,
-    /// The origins whose pages may read responses (`--cors`); `None` allows any.
-    pub origins: Option<Vec<String>>,
+    /// The origins whose pages may send requests (`--cors`); `*` stands for any.
+    pub origins: Vec<String>,
     /// Whether the JSON gateway at `/v3/` is disabled (`--enable-grpc-gateway=false`).
     pub hides_gateway: bool,
 }
@@ -46,6 +47,10 @@ impl<S> HttpAccess<S> {
         HttpAccess { inner, node, config }
     }
 
+    fn allows_any_origin(&self) -> bool {
+        self.config.origins.iter().any(|origin| origin == "*")
+    }
+
     /// Returns the response to a request that must not be served.
     fn refusal(&self, request: &Request<Body>) -> Option<Response<Body>> {
         let session = request.extensions().get::<TlsSession>().filter(|it| it.is_established());
@@ -53,6 +58,14 @@ impl<S> HttpAccess<S> {
         if session.is_none() && !allows(self.config.hosts.as_deref(), host(request)) {
             tracing::warn!(host = host(request), "rejected an HTTP request for an unlisted host");
             return Some(text(StatusCode::MISDIRECTED_REQUEST, WRONG_HOST));
+        }
+        // Withholding the CORS headers is not enough: a browser sends a simple POST without asking first.
+        if let Some(origin) = request.headers().get(ORIGIN)
+            && !self.allows_any_origin()
+            && !origin.to_str().is_ok_and(|it| allows(Some(&self.config.origins), it))
+        {
+            tracing::warn!(?origin, "rejected an HTTP request from an unlisted origin");
+            return Some(text(StatusCode::FORBIDDEN, WRONG_ORIGIN));
         }
         if !is_gateway(request) {
             return None;
@@ -120,12 +133,10 @@ where
                 Ok(refusal)
             }));
         }
-        let Some(origins) = self.config.origins.as_deref() else {
+        if self.allows_any_origin() {
             return Either::Right(self.inner.call(request));
-        };
-        let is_allowed =
-            |origin: &&HeaderValue| origin.to_str().is_ok_and(|it| allows(Some(origins), it));
-        let origin = request.headers().get(ORIGIN).filter(is_allowed).cloned();
+        }
+        let origin = request.headers().get(ORIGIN).cloned();
         let called = self.inner.call(request);
         Either::Left(Box::pin(async move {
             let Ok(mut response) = called.await;

@@ -11,9 +11,6 @@ use super::go_duration::time;
 use super::{FlagError, Flags};
 use crate::api::{AccessConfig, HttpConfig};
 
-/// The costs that bcrypt supports.
-const BCRYPT_COSTS: std::ops::RangeInclusive<u32> = 4..=31;
-
 /// The options of `--auth-token jwt`.
 const JWT_OPTIONS: [&str; 4] = ["sign-method", "priv-key", "pub-key", "ttl"];
 
@@ -24,12 +21,13 @@ pub(super) struct AccessFlags {
     #[arg(value_parser = token_flag)]
     auth_token: TokenFlag,
 
-    /// Time after which an unused simple token expires, in seconds
+    /// Time after which an unused simple token expires, or a JWT without the option ttl, in seconds
     #[arg(long, env = "ETCD_AUTH_TOKEN_TTL", default_value_t = 300, value_name = "SECONDS")]
     auth_token_ttl: u64,
 
     /// Cost of hashing a password, from 4 to 31
     #[arg(long, env = "ETCD_BCRYPT_COST", default_value_t = 10, value_name = "COST")]
+    #[arg(value_parser = clap::value_parser!(u32).range(4..=31))]
     bcrypt_cost: u32,
 
     /// Host names that HTTP requests without TLS may use
@@ -37,14 +35,8 @@ pub(super) struct AccessFlags {
     #[arg(value_name = "HOST,…")]
     host_whitelist: Vec<String>,
 
-    /// Origins whose web pages may read HTTP responses
-    #[arg(
-        long,
-        env = "ETCD_CORS",
-        value_delimiter = ',',
-        default_value = "*",
-        value_name = "URL,…"
-    )]
+    /// Origins whose web pages may send requests; * for any [default: none]
+    #[arg(long, env = "ETCD_CORS", value_delimiter = ',', value_name = "URL,…")]
     cors: Vec<String>,
 
     /// Serve the JSON gateway at /v3/
@@ -69,6 +61,12 @@ fn token_flag(text: &str) -> Result<TokenFlag, String> {
     let mut options = BTreeMap::new();
     for part in parts {
         let (name, value) = part.split_once('=').ok_or("expected OPTION=VALUE after each comma")?;
+        if kind != "jwt" || !JWT_OPTIONS.contains(&name) {
+            return Err(format!(
+                "unknown option {name}; only jwt has any: {}",
+                JWT_OPTIONS.join(", ")
+            ));
+        }
         if options.insert(name.to_owned(), value.to_owned()).is_some() {
             return Err(format!("the option {name} is given twice"));
         }
@@ -77,26 +75,17 @@ fn token_flag(text: &str) -> Result<TokenFlag, String> {
 }
 
 impl AccessFlags {
-    /// Returns a warning for each value that is ignored.
-    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        let TokenFlag { kind, options } = &self.auth_token;
-        let unknown =
-            options.keys().filter(move |it| kind != "jwt" || !JWT_OPTIONS.contains(&it.as_str()));
-        let cost = (!BCRYPT_COSTS.contains(&self.bcrypt_cost))
-            .then(|| format!("--bcrypt-cost {}: not between 4 and 31; using 10", self.bcrypt_cost));
-        unknown.map(|name| format!("--auth-token: ignoring the unknown option {name}")).chain(cost)
-    }
-
     /// Returns the kind of token, and its TTL. Errors are for the operator.
     fn tokens(&self) -> Result<(TokenKind, Duration), String> {
         let TokenFlag { kind, options } = &self.auth_token;
         let default = AuthConfig::default().token_ttl;
         let or_default = |ttl: Duration| if ttl.is_zero() { default } else { ttl };
+        let flag_ttl = or_default(Duration::from_secs(self.auth_token_ttl));
         Ok(match kind.as_str() {
             "" => (TokenKind::None, default),
-            "simple" => (TokenKind::Simple, or_default(Duration::from_secs(self.auth_token_ttl))),
+            "simple" => (TokenKind::Simple, flag_ttl),
             _ => {
-                let ttl = options.get("ttl").map_or(Ok(default), |ttl| time(ttl));
+                let ttl = options.get("ttl").map_or(Ok(flag_ttl), |ttl| time(ttl));
                 (jwt(options)?, or_default(ttl.map_err(|why| format!("ttl: {why}"))?))
             }
         })
@@ -144,17 +133,15 @@ impl Flags {
         let wrong =
             |why| FlagError { flag: "auth-token", value: flags.auth_token.kind.clone(), why };
         let (tokens, token_ttl) = flags.tokens().map_err(wrong)?;
-        let mut auth = AuthConfig { tokens, token_ttl, ..AuthConfig::default() };
-        if BCRYPT_COSTS.contains(&flags.bcrypt_cost) {
-            auth.bcrypt_cost = flags.bcrypt_cost;
-        }
         #[cfg(not(madsim))]
-        {
-            auth.trusts_common_name = self.security.client_cert_auth;
-        }
+        let trusts_common_name = self.security.client_cert_auth;
+        #[cfg(madsim)]
+        let trusts_common_name = false;
+        let auth =
+            AuthConfig { tokens, token_ttl, bcrypt_cost: flags.bcrypt_cost, trusts_common_name };
         let http = HttpConfig {
             hosts: restriction(&flags.host_whitelist),
-            origins: restriction(&flags.cors),
+            origins: flags.cors.clone(),
             hides_gateway: !flags.enable_grpc_gateway,
         };
         Ok(AccessConfig { auth, http })

@@ -2,7 +2,7 @@
 //!
 //! As in Go's `flag` package, a flag has one or two dashes, the last occurrence wins, and a boolean flag takes a value
 //! only after `=`. The variable `ETCD_NAME` sets `--name`; it is ignored if empty, and the command line overrides it.
-//! With `--config-file`, both the command line and the environment are ignored.
+//! With `--config-file`, both the command line and the environment are ignored, unless that would weaken security.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;
@@ -11,6 +11,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
+use mettle_core::config::is_secure;
 
 use super::ignored::{DEPRECATED, IGNORED_FLAGS, IgnoredFlag};
 use super::{FlagError, Flags, bounds, config_file, secrets};
@@ -28,6 +29,8 @@ pub struct ParsedFlags {
     pub flags: Flags,
     /// One warning for each setting that was accepted but has no effect.
     pub warnings: Vec<String>,
+    /// The value of each supported flag that was set.
+    given: BTreeMap<String, String>,
 }
 
 /// An error from parsing the flags.
@@ -50,9 +53,45 @@ pub fn read(
     let is_alone = args.iter().filter(|arg| arg.starts_with('-')).count() <= 1;
     let started = parse_args(Flags::command(), args, environment)?;
     match &started.flags.config_file {
-        Some(path) => parse_config_file(path, is_alone),
+        Some(path) => {
+            let from_file = parse_config_file(path, is_alone)?;
+            check_dropped(&started.given, &from_file.given)?;
+            Ok(from_file)
+        }
         None => Ok(started),
     }
+}
+
+/// Returns whether a setting protects the member, so that it must not be ignored.
+fn is_about_security(name: &str, value: &str) -> bool {
+    const WORDS: [&str; 10] =
+        ["auth", "bcrypt", "ca", "cert", "cipher", "cors", "crl", "key", "tls", "whitelist"];
+    let is_off = ["false", "0", "no", "off"].contains(&value.to_lowercase().as_str());
+    name.split(['-', '_']).any(|word| WORDS.contains(&word)) && !is_off
+        || name.starts_with("listen-") && value.split(',').any(is_secure)
+        || name == "enable-grpc-gateway" && is_off
+}
+
+/// Fails if the configuration file replaces a security flag of the command line or the environment.
+fn check_dropped(
+    dropped: &BTreeMap<String, String>,
+    kept: &BTreeMap<String, String>,
+) -> Result<(), FlagError> {
+    let is_lost = |(name, value): &(&String, &String)| {
+        is_about_security(name, value) && kept.get(*name) != Some(*value)
+    };
+    let lost: Vec<_> = dropped.iter().filter(is_lost).map(|it| format!("--{}", it.0)).collect();
+    if lost.is_empty() {
+        return Ok(());
+    }
+    Err(FlagError {
+        flag: "config-file",
+        value: dropped.get("config-file").cloned().unwrap_or_default(),
+        why: format!(
+            "the file replaces all flags and ETCD_ variables, so {} would have no effect; move them into the file",
+            lost.join(", ")
+        ),
+    })
 }
 
 /// Size limit of `--config-file`.
@@ -79,6 +118,11 @@ fn parse_config_file(path: &Path, is_alone: bool) -> Result<ParsedFlags, StartEr
     let flags = config_file::flags(&text).map_err(refused)?;
     let (known, unknown): (Vec<_>, Vec<_>) =
         flags.into_iter().partition(|(name, _)| is_known(name));
+    if let Some((name, _)) = unknown.iter().find(|(name, value)| is_about_security(name, value)) {
+        return Err(
+            refused(format!("unknown security setting {name}; correct or remove it")).into()
+        );
+    }
     let args = known.into_iter().map(|(name, value)| format!("--{name}={value}"));
     let mut started = parse_args(command, args, [])?;
     let ignored = unknown.iter().map(|(name, _)| format!("{path}: ignoring unknown flag {name}"));
@@ -148,8 +192,8 @@ fn parse_args(
         is_said
     });
     // Lists may have a space after each comma.
-    let own = own.into_iter().map(|(name, value)| format!("--{name}={}", value.replace(", ", ",")));
-    given.extend(own);
+    own.values_mut().for_each(|value| *value = value.replace(", ", ","));
+    given.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
     // clap would treat an empty environment variable as a value, so detach those from their flags. The others stay
     // attached so that `--help` lists them.
     let is_empty =
@@ -158,8 +202,7 @@ fn parse_args(
         command.mut_args(|arg| if is_empty(&arg) { arg.env(None::<&'static str>) } else { arg });
     let flags = Flags::from_arg_matches(&command.try_get_matches_from(given)?)?;
     warnings.extend(flags.checks.warnings());
-    warnings.extend(flags.access.warnings());
-    Ok(ParsedFlags { flags, warnings })
+    Ok(ParsedFlags { flags, warnings, given: own })
 }
 
 /// Returns whether `arg` is a flag that takes the next argument as its value.
@@ -238,7 +281,7 @@ mod tests {
     #[test]
     fn flags_are_written_as_go_allows() {
         let args = ["-name=a", "--name", "b", "--data-dir", "/d", "-data-dir=/e"];
-        let ParsedFlags { flags, warnings } = started(&args, &[]).unwrap();
+        let ParsedFlags { flags, warnings, .. } = started(&args, &[]).unwrap();
         assert_eq!((flags.name.as_str(), flags.data_dir().to_str().unwrap()), ("b", "/e"));
         assert!(warnings.is_empty());
         let urls =
@@ -264,7 +307,7 @@ mod tests {
     #[test]
     fn what_etcd_ignores_is_ignored() {
         let args = ["--peer-election-timeout=5", "-test.coverprofile=c.out", "--name=a"];
-        let ParsedFlags { flags, warnings } = started(&args, &[]).unwrap();
+        let ParsedFlags { flags, warnings, .. } = started(&args, &[]).unwrap();
         assert_eq!((flags.name.as_str(), warnings.len()), ("a", 2));
     }
 
@@ -320,7 +363,7 @@ mod tests {
             "--disable-log-sampling",
             "--name=a",
         ];
-        let ParsedFlags { flags, warnings } = started(&args, &[]).unwrap();
+        let ParsedFlags { flags, warnings, .. } = started(&args, &[]).unwrap();
         assert_eq!(flags.name, "a");
         let about = warnings.iter().map(|warning| warning.split_once(": ").unwrap().0);
         assert_eq!(
@@ -348,7 +391,7 @@ mod tests {
         let file = format!("--config-file={}", path.display());
         let started = started(&[&file, "--data-dir=/d"], &[("ETCD_SNAPSHOT_COUNT", "5")]);
         std::fs::remove_file(&path).unwrap();
-        let ParsedFlags { flags, warnings } = started.unwrap();
+        let ParsedFlags { flags, warnings, .. } = started.unwrap();
         assert_eq!(
             (flags.name.as_str(), flags.max_learners, flags.snapshot_count),
             ("f", 3, 10_000)
@@ -356,6 +399,28 @@ mod tests {
         assert_eq!(flags.data_dir().to_str(), Some("f.etcd"));
         assert!(warnings[0].ends_with("ignoring unknown flag port"), "{warnings:?}");
         assert_eq!(warnings.len(), 2);
+    }
+
+    #[test]
+    fn a_config_file_drops_no_security_setting() {
+        let path = std::env::temp_dir().join(format!("mettled-tls-{}.yml", std::process::id()));
+        let file = format!("--config-file={}", path.display());
+        let refusal = |text: &str, flag: &str, environment: &[(&str, &str)]| {
+            std::fs::write(&path, text).unwrap();
+            started(&[&file, flag], environment).err().map(|error| error.to_string())
+        };
+        let verifies = "client-transport-security:\n  client-cert-auth: true\n";
+        for flag in ["--client-cert-auth", "--listen-client-urls=https://127.0.0.1:1"] {
+            let name = flag.split('=').next().unwrap();
+            assert!(refusal("name: f", flag, &[]).unwrap().contains(name));
+        }
+        let variable = [("ETCD_TRUSTED_CA_FILE", "ca")];
+        assert!(refusal("name: f", "--name=g", &variable).unwrap().contains("--trusted-ca-file"));
+        let misspelt = refusal(&verifies.replace("auth", "auht"), "--name=g", &[]);
+        assert!(misspelt.unwrap().contains("client-cert-auht"));
+        assert_eq!(refusal(verifies, "--client-cert-auth", &[]), None);
+        assert_eq!(refusal("name: f", "--client-cert-auth=false", &[]), None);
+        std::fs::remove_file(&path).unwrap();
     }
 
     #[test]
@@ -368,7 +433,7 @@ mod tests {
     fn flags_override_the_environment_and_empty_variables_are_ignored() {
         let environment =
             [("ETCD_NAME", "e"), ("ETCD_DATA_DIR", ""), ("ETCD_PORT", "1"), ("PATH", "/bin")];
-        let ParsedFlags { flags, warnings } = started(&[], &environment).unwrap();
+        let ParsedFlags { flags, warnings, .. } = started(&[], &environment).unwrap();
         assert_eq!(flags.name, "e");
         assert_eq!(flags.data_dir().to_str(), Some("e.etcd"));
         assert_eq!(warnings, ["ignoring unknown environment variable ETCD_PORT"]);

@@ -43,10 +43,10 @@ pub(super) struct SecurityFlags {
     /// Private key for --peer-cert-file
     #[arg(long, env = "ETCD_PEER_KEY_FILE", value_name = "FILE")]
     peer_key_file: Option<PathBuf>,
-    /// Require peers to present a certificate signed by --peer-trusted-ca-file
+    /// Require peers to present a certificate signed by --peer-trusted-ca-file; false allows peer TLS without that file
     #[arg(long, env = "ETCD_PEER_CLIENT_CERT_AUTH", action = ArgAction::Set)]
-    #[arg(default_value = "false", value_parser = BoolishValueParser::new(), value_name = "BOOL")]
-    peer_client_cert_auth: bool,
+    #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
+    peer_client_cert_auth: Option<bool>,
     /// CA certificate that verifies peer certificates
     #[arg(long, env = "ETCD_PEER_TRUSTED_CA_FILE", value_name = "FILE")]
     peer_trusted_ca_file: Option<PathBuf>,
@@ -80,7 +80,7 @@ pub(super) struct SecurityFlags {
     #[arg(long, env = "ETCD_PEER_CERT_ALLOWED_HOSTNAME", value_delimiter = ',')]
     #[arg(value_name = "NAMES")]
     peer_cert_allowed_hostname: Vec<String>,
-    /// Accept a peer certificate even if its SANs do not match the peer's IP address
+    /// Accept a peer certificate even if it has no SANs, or they do not match the peer's IP address
     #[arg(long, env = "ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION", action = ArgAction::Set)]
     #[arg(default_value = "false", value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     peer_skip_client_san_verification: bool,
@@ -119,6 +119,44 @@ impl SecurityFlags {
     fn abroad(&self) -> Result<Option<Files>, FlagError> {
         let files = [&self.peer_client_cert_file, &self.peer_client_key_file];
         both_or_none(files, ["peer-client-cert-file", "peer-client-key-file"])
+    }
+
+    /// Fails if the flags promise a protection that no listener gives.
+    fn check_effect(&self, security: &Security) -> Result<(), FlagError> {
+        let client = [
+            ("client-cert-auth", self.client_cert_auth),
+            ("trusted-ca-file", self.trusted_ca_file.is_some()),
+            ("client-crl-file", self.client_crl_file.is_some()),
+            ("client-cert-allowed-hostname", !given(&self.client_cert_allowed_hostname).is_empty()),
+            ("client-cert-allowed-cn", !given(&self.client_cert_allowed_cn).is_empty()),
+            ("cert-file", self.cert_file.is_some()),
+            ("key-file", self.key_file.is_some()),
+            ("auto-tls", self.auto_tls),
+        ];
+        // The other peer flags also apply to outgoing connections, as while a cluster moves to TLS.
+        let peer = [
+            ("peer-client-cert-auth", self.peer_client_cert_auth == Some(true)),
+            ("peer-crl-file", self.peer_crl_file.is_some()),
+            ("peer-cert-allowed-cn", !given(&self.peer_cert_allowed_cn).is_empty()),
+            ("peer-cert-allowed-hostname", !given(&self.peer_cert_allowed_hostname).is_empty()),
+        ];
+        let listener = |whose| security.listens.values().find(|it| it.whose == whose);
+        for (whose, flags) in [("client", &client[..]), ("peer", &peer[..])] {
+            if let Some((flag, _)) = flags.iter().find(|it| it.1 && listener(whose).is_none()) {
+                let why = format!(
+                    "has no effect, because no URL in --listen-{whose}-urls begins with https://"
+                );
+                return Err(FlagError { flag, value: String::new(), why });
+            }
+        }
+        let admits_anybody = listener("peer")
+            .is_some_and(|it| it.certificate.is_some() && it.guests.trusted_ca.is_none());
+        if admits_anybody && self.peer_client_cert_auth.is_none() {
+            let why = "required to verify peers; to accept any, set --peer-client-cert-auth=false";
+            let (value, why) = (String::new(), why.to_owned());
+            return Err(FlagError { flag: "peer-trusted-ca-file", value, why });
+        }
+        Ok(())
     }
 
     fn dialect(&self) -> Result<TlsPolicy, FlagError> {
@@ -263,7 +301,7 @@ impl Flags {
             },
             trusted_ca: "peer-trusted-ca-file",
             dialect,
-            must_verify: flags.peer_client_cert_auth,
+            must_verify: flags.peer_client_cert_auth == Some(true),
             is_auto_tls: flags.peer_auto_tls,
         };
         let mut security = Security::default();
@@ -290,6 +328,7 @@ impl Flags {
             }
             security.plain.extend(addresses(flag, plain)?);
         }
+        flags.check_effect(&security)?;
         let Security { listens, plain, .. } = &mut security;
         plain.retain(|addr| listens.contains_key(addr));
         security.peers = peer.is_given().then(|| peer.credentials("a new peer")).transpose()?;

@@ -10,6 +10,8 @@ pub(super) const AUTHENTICATE: &str = "/etcdserverpb.Auth/Authenticate";
 pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 pub(super) const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
+pub(super) const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
+pub(super) const ALARM: &str = "/etcdserverpb.Maintenance/Alarm";
 pub(super) const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
 
 /// The shape of a method's responses.
@@ -29,7 +31,7 @@ pub(super) enum Kind {
 impl Kind {
     pub(super) fn of(path: &str) -> Kind {
         match path {
-            "/etcdserverpb.Lease/LeaseRevoke"
+            REVOKE
             | "/v3lockpb.Lock/Lock"
             | "/v3lockpb.Lock/Unlock"
             | "/v3electionpb.Election/Campaign"
@@ -79,7 +81,7 @@ fn only_reads(txn: &pb::TxnRequest) -> bool {
 pub(super) fn is_monitoring(path: &str, body: &[u8]) -> bool {
     match path {
         MEMBER_LIST | "/etcdserverpb.Maintenance/Status" => true,
-        "/etcdserverpb.Maintenance/Alarm" => decode::<pb::AlarmRequest>(body)
+        ALARM => decode::<pb::AlarmRequest>(body)
             .is_some_and(|it| it.action == i32::from(pb::alarm_request::AlarmAction::Get)),
         _ => false,
     }

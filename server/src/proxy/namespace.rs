@@ -18,6 +18,15 @@ impl Namespace {
         Namespace { end: KeyRange::prefix(prefix.clone()).range_end, prefix }
     }
 
+    pub(super) fn is_whole_store(&self) -> bool {
+        self.prefix.is_empty()
+    }
+
+    /// Adds the prefix to the name of a lock or an election, which may be empty.
+    pub(super) fn enter_name(&self, name: &mut Bytes) {
+        *name = [&self.prefix[..], name].concat().into();
+    }
+
     /// Adds the prefix. An empty key stays empty, so that the cluster still rejects it.
     pub(super) fn enter(&self, key: &mut Bytes) {
         if !self.prefix.is_empty() && !key.is_empty() {

@@ -1,4 +1,4 @@
-//! Routes each call: KV and Watch to the proxy's own services, two more through a rewrite, and the rest to the cluster.
+//! Routes each call: those with keys to the proxy's own services, two more through a rewrite, and the rest to the cluster.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -25,11 +25,11 @@ use tower_service::Service;
 use super::caller::{Caller, Connection};
 use super::forward::Upstream;
 use super::kv::Kv;
-use super::method::{Kind, MEMBER_LIST, TIME_TO_LIVE};
-use super::monitoring;
+use super::method::{ALARM, Kind, MEMBER_LIST, REVOKE, TIME_TO_LIVE};
 use super::stall::guarded;
 use super::state::State;
 use super::watch::Watch;
+use super::{confined, monitoring};
 use crate::api::{Gzip, unserved};
 
 type HttpRequest = http::Request<axum::body::Body>;
@@ -40,9 +40,18 @@ pub(super) fn all(state: &Arc<State>) -> Front {
         let authority = call.uri().authority().cloned();
         unary(call, |it| member_list(it, authority.clone())).await
     };
-    let router = Routes::new(KvServer::new(Kv(Arc::clone(state))).max_decoding_message_size(limit))
-        .add_service(WatchServer::new(Watch).max_decoding_message_size(limit))
-        .into_axum_router()
+    let services =
+        Routes::new(KvServer::new(Kv(Arc::clone(state))).max_decoding_message_size(limit))
+            .add_service(WatchServer::new(Watch).max_decoding_message_size(limit));
+    let services = if state.namespace.is_whole_store() {
+        services.into_axum_router()
+    } else {
+        confined::add_services(services, limit)
+            .into_axum_router()
+            .route(REVOKE, post(async |call: HttpRequest| unary(call, confined::revoke).await))
+            .route(ALARM, post(async |call: HttpRequest| unary(call, confined::alarm).await))
+    };
+    let router = services
         .route(TIME_TO_LIVE, post(async |call: HttpRequest| unary(call, time_to_live).await))
         .route(MEMBER_LIST, post(members))
         .merge(monitoring::routes(state))
@@ -96,7 +105,11 @@ async fn forward(call: HttpRequest) -> http::Response<Body> {
     if !is_grpc(call.headers()) || !names_method(call.uri().path()) {
         return unserved(call).await;
     }
-    let mut upstream = Upstream(Caller::of(call.extensions()));
+    let caller = Caller::of(call.extensions());
+    if !caller.state.namespace.is_whole_store() && !confined::may_forward(call.uri().path()) {
+        return confined::refusal().into_http();
+    }
+    let mut upstream = Upstream(caller);
     upstream.call(call.map(Body::new)).await.unwrap_or_else(Status::into_http)
 }
 

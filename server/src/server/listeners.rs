@@ -4,6 +4,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::extract::Request;
+use axum::middleware::{Next, from_fn};
+use axum::response::{IntoResponse as _, Response};
+use http::{StatusCode, header};
 use mettle_core::config::Config;
 use mettle_core::listener::{peer_routes, serve};
 use mettle_core::node::{BudgetedInbox, Fatal, Tasks};
@@ -88,8 +92,16 @@ pub(super) fn serve_peers(
 ) {
     for listener in listeners {
         let routes = peer_routes(&port).into_axum_router().fallback(api::unserved);
-        let routes = Routes::from(routes).prepare();
+        let routes = Routes::from(routes.layer(from_fn(refuse_web_pages))).prepare();
         let served = serve(listener, routes, platform.clock.clone(), Settings::peer());
         tasks.spawn_lasting("peer listener", ok(served));
     }
+}
+
+/// A page in a browser on this machine can post any bytes to a loopback port, but cannot omit its origin.
+async fn refuse_web_pages(request: Request, next: Next) -> Response {
+    if request.headers().contains_key(header::ORIGIN) {
+        return StatusCode::FORBIDDEN.into_response();
+    }
+    next.run(request).await
 }

@@ -94,7 +94,9 @@ impl Net for RealNet {
                 Some((name, tls)) => {
                     let explain =
                         |error: io::Error| io::Error::new(error.kind(), with_remedy(&error));
-                    Box::new(tls.connect(name, stream).await.map_err(explain)?)
+                    let stream = tls.connect(name, stream).await.map_err(explain)?;
+                    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+                    super::tls::revocable::guard(stream, &chain, self.tls.revoked_peers.clone())?
                 }
             })
         })

@@ -12,6 +12,7 @@ mod lazy_handshake;
 mod pinned;
 mod policy;
 mod remedy;
+pub(super) mod revocable;
 mod san_check;
 #[cfg(test)]
 mod tests;
@@ -30,6 +31,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use accept_any::AcceptAnyCert;
 use client_auth::ClientVerifier;
+use crl::Revoked;
 use files::{Reloading, system_roots};
 use pinned::ServerVerifier;
 
@@ -83,6 +85,8 @@ pub(super) struct Tls {
     listens: BTreeMap<SocketAddr, TlsEndpoint>,
     connects: RwLock<BTreeMap<SocketAddr, ServerCheck>>,
     peers: Option<TlsConnector>,
+    /// The revoked peer certificates. This member sends nothing to their holders either.
+    pub(super) revoked_peers: Option<Arc<Revoked>>,
 }
 
 /// The expected server name and the connector that verifies it, or the reason why TLS to an address is impossible.
@@ -94,7 +98,13 @@ impl Tls {
         let listens = listens.into_iter().map(|(addr, own)| {
             let takes_plain = plain.contains(&addr);
             let (whose, checks_origin) = (own.whose, own.guests.checks_origin);
-            Ok((addr, TlsEndpoint { acceptor: acceptor(&own)?, whose, takes_plain, checks_origin }))
+            let (lists_names, revoked) =
+                (!own.guests.common_names.is_empty(), own.guests.revocations()?);
+            let acceptor = acceptor(&own, revoked.clone())?;
+            Ok((
+                addr,
+                TlsEndpoint { acceptor, whose, takes_plain, checks_origin, lists_names, revoked },
+            ))
         });
         let connects = connects.into_iter().map(|(addr, (name, own))| {
             let name = ServerName::try_from(name).map_err(io::Error::other)?;
@@ -103,6 +113,7 @@ impl Tls {
         Ok(Tls {
             listens: listens.collect::<io::Result<_>>()?,
             connects: RwLock::new(connects.collect::<io::Result<_>>()?),
+            revoked_peers: peers.as_ref().map_or(Ok(None), |own| own.guests.revocations())?,
             peers: peers.map(|own| connector(&own)).transpose()?,
         })
     }
@@ -140,14 +151,17 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(aws_lc_rs::default_provider())
 }
 
-fn acceptor(own: &Credentials) -> io::Result<TlsAcceptor> {
+fn acceptor(own: &Credentials, revoked: Option<Arc<Revoked>>) -> io::Result<TlsAcceptor> {
     let builder = ServerConfig::builder_with_provider(own.dialect.provider()?)
         .with_protocol_versions(&own.dialect.versions())
         .map_err(io::Error::other)?;
     let builder = match &own.guests.trusted_ca {
         None => builder.with_no_client_auth(),
-        Some(authority) => builder
-            .with_client_cert_verifier(Arc::new(ClientVerifier::new(&own.guests, authority)?)),
+        Some(authority) => builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(
+            &own.guests,
+            authority,
+            revoked,
+        )?)),
     };
     let mut config = if let Some(files) = &own.certificate {
         builder.with_cert_resolver(Arc::new(Reloading::new(files.clone())?))

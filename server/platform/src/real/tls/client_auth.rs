@@ -38,6 +38,11 @@ pub struct ClientAuth {
 }
 
 impl ClientAuth {
+    /// Loads the revocation list, if there is one.
+    pub(super) fn revocations(&self) -> io::Result<Option<Arc<Revoked>>> {
+        self.revoked.as_deref().map(|path| Revoked::new(path).map(Arc::new)).transpose()
+    }
+
     /// Checks the certificate against the allowed host names and common names.
     fn admits(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
         if !self.hosts.is_empty() {
@@ -99,18 +104,22 @@ pub(super) fn explain(error: &io::Error, whose: &str) -> String {
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     guests: ClientAuth,
-    revoked: Option<Revoked>,
+    revoked: Option<Arc<Revoked>>,
     pinned: Pinned,
     verifier: Arc<dyn ClientCertVerifier>,
 }
 
 impl ClientVerifier {
-    pub(super) fn new(guests: &ClientAuth, authority: &Path) -> io::Result<ClientVerifier> {
+    pub(super) fn new(
+        guests: &ClientAuth,
+        authority: &Path,
+        revoked: Option<Arc<Revoked>>,
+    ) -> io::Result<ClientVerifier> {
         let roots = Arc::new(roots(authority)?);
         let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider()).build();
         Ok(ClientVerifier {
             guests: guests.clone(),
-            revoked: guests.revoked.as_deref().map(Revoked::new).transpose()?,
+            revoked,
             pinned: Pinned::new(authority)?,
             verifier: verifier.map_err(io::Error::other)?,
         })

@@ -1,7 +1,7 @@
 //! Checks client certificates against a certificate revocation list (CRL) file.
 //!
-//! The check fails closed: if the file is unreadable, every client is rejected. The file is opened for each
-//! connection, but only read if it may have changed.
+//! The check fails closed: if the file is unreadable, every new client is rejected. The file is opened for each
+//! handshake, and once a second for all open connections, but only read if it may have changed.
 //!
 //! Only serial numbers are compared. The CRL's signature is not verified, because the operator supplies the file.
 //!
@@ -14,19 +14,26 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, UnixTime};
+use tokio::time::Instant;
 use x509_parser::num_bigint::BigUint;
 use x509_parser::{parse_x509_certificate, parse_x509_crl};
 
 /// Worst-case granularity of file timestamps, in seconds. A second write within this time may leave them unchanged.
 const TIMESTAMP_GRANULARITY_SECONDS: u64 = 2;
 
+/// Interval at which open connections are checked, and at which the file is reloaded for them.
+pub(super) const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+
 /// A CRL file and its cached contents.
 #[derive(Debug)]
-pub(super) struct Revoked {
+pub(in crate::real) struct Revoked {
     path: PathBuf,
+    /// When the file was last reloaded for the open connections.
+    reloaded: Mutex<Option<Instant>>,
     last: Mutex<Option<CachedCrl>>,
 }
 
@@ -64,7 +71,8 @@ impl Stamp {
 impl Revoked {
     /// Loads the CRL file. Fails if it is unreadable or invalid.
     pub(super) fn new(path: &Path) -> io::Result<Revoked> {
-        let revoked = Revoked { path: path.to_owned(), last: Mutex::default() };
+        let revoked =
+            Revoked { path: path.to_owned(), reloaded: Mutex::default(), last: Mutex::default() };
         revoked.lists_any([], UnixTime::now()).map(|_| revoked)
     }
 
@@ -78,9 +86,20 @@ impl Revoked {
         let mut last = self.last.lock().expect("lock poisoned");
         let reading = self.read(last.take(), now).map_err(|error| named(&error.to_string()))?;
         let serials = last.insert(reading).serials.as_ref().map_err(|why| named(why))?;
-        Ok(certificates.into_iter().any(|der| {
-            parse_x509_certificate(der).map_or(true, |(_, it)| serials.contains(&it.serial))
-        }))
+        Ok(serials_of(certificates).is_none_or(|own| own.iter().any(|it| serials.contains(it))))
+    }
+
+    /// Returns whether an open connection's certificates are revoked. An unreadable file closes no connection, because
+    /// it may be in the middle of its replacement.
+    pub(super) fn still_lists(&self, own: &[BigUint]) -> bool {
+        let mut reloaded = self.reloaded.lock().expect("lock poisoned");
+        if reloaded.is_none_or(|at| at.elapsed() >= RELOAD_INTERVAL) {
+            *reloaded = Some(Instant::now());
+            let _ = self.lists_any([], UnixTime::now());
+        }
+        let last = self.last.lock().expect("lock poisoned");
+        let serials = last.as_ref().and_then(|it| it.serials.as_ref().ok());
+        serials.is_some_and(|serials| own.iter().any(|it| serials.contains(it)))
     }
 
     /// Returns the file's current contents, reusing `last` if the file is unchanged.
@@ -99,6 +118,15 @@ impl Revoked {
         };
         Ok(CachedCrl { stamp: stamp.is_settled(now).then_some(stamp), bytes, serials })
     }
+}
+
+/// Returns the serial numbers of `certificates`, or `None` if one is malformed.
+pub(super) fn serials_of<'a>(
+    certificates: impl IntoIterator<Item = &'a CertificateDer<'a>>,
+) -> Option<Vec<BigUint>> {
+    let serial =
+        |der: &CertificateDer<'_>| Some(parse_x509_certificate(der).ok()?.1.serial.clone());
+    certificates.into_iter().map(serial).collect()
 }
 
 /// Parses the revoked serial numbers from any number of PEM CRLs, or from one DER CRL.

@@ -2,11 +2,14 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 
 use super::client_auth::{common_name, explain};
+use super::crl::Revoked;
+use super::revocable;
 use super::san_check::{self, Resolver};
 use crate::{Stream, TlsSession};
 
@@ -26,6 +29,9 @@ pub(in crate::real) struct TlsEndpoint {
     pub(super) takes_plain: bool,
     /// Whether the client certificate's SANs must match the connection's source address.
     pub(super) checks_origin: bool,
+    /// Whether only listed common names are accepted.
+    pub(super) lists_names: bool,
+    pub(super) revoked: Option<Arc<Revoked>>,
 }
 
 impl TlsEndpoint {
@@ -58,20 +64,18 @@ impl TlsEndpoint {
     ) -> io::Result<Box<dyn Stream>> {
         let admitted = async {
             let stream = self.acceptor.accept(stream).await?;
-            let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+            let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
+            let shown = chain.first();
             if let Some(certificate) = shown.filter(|_| self.checks_origin) {
-                san_check::check(certificate, from.ip(), Resolver::SYSTEM).await?;
+                san_check::check(certificate, self.lists_names, from.ip(), Resolver::SYSTEM)
+                    .await?;
             }
             session.establish(shown.and_then(|certificate| common_name(certificate)));
-            io::Result::Ok(stream)
+            revocable::guard(stream, &chain, self.revoked)
         };
-        match admitted.await {
-            Ok(stream) => Ok(Box::new(stream)),
-            Err(error) => {
-                let why = explain(&error, self.whose);
-                tracing::warn!(remote_addr = %from, error = why, "rejected connection on {} endpoint", self.whose);
-                Err(error)
-            }
-        }
+        admitted.await.inspect_err(|error| {
+            let why = explain(error, self.whose);
+            tracing::warn!(remote_addr = %from, error = why, "rejected connection on {} endpoint", self.whose);
+        })
     }
 }

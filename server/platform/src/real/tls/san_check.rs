@@ -1,7 +1,7 @@
 //! Checks a peer's source IP address against the subject alternative names (SANs) in its certificate.
 //!
-//! A certificate without IP or DNS SANs passes. Any other must list the address, a name that resolves to the address,
-//! or a name that matches the reverse lookup of the address.
+//! The certificate must list the address, a name that resolves to the address, or a name that matches the reverse lookup
+//! of the address. etcd also accepts one without SANs, such as a client's from the same CA.
 //!
 //! # Source
 //! etcd `client/pkg/transport/listener_tls.go`, `checkCertSAN`. Verified against etcd 3.4.23 and 3.5.1.
@@ -94,13 +94,26 @@ pub(super) fn subjects(certificate: &[u8]) -> io::Result<(Vec<IpAddr>, Vec<Strin
     Ok((addresses, names))
 }
 
-/// Rejects a certificate whose SANs do not match the source address `from`. The error includes the remedy.
-pub(super) async fn check(certificate: &[u8], from: IpAddr, resolver: Resolver) -> io::Result<()> {
+/// Rejects a certificate whose SANs do not match the source address `from`. It needs none if its common name
+/// `is_allowed` already. The error includes the remedy.
+pub(super) async fn check(
+    certificate: &[u8],
+    is_allowed: bool,
+    from: IpAddr,
+    resolver: Resolver,
+) -> io::Result<()> {
     // A listener on `[::]` sees IPv4 clients as IPv4-mapped IPv6 addresses.
     let from = from.to_canonical();
     let (addresses, names) = subjects(certificate)?;
-    if addresses.is_empty() && names.is_empty() || addresses.contains(&from) {
+    let has_none = addresses.is_empty() && names.is_empty();
+    if has_none && is_allowed || addresses.contains(&from) {
         return Ok(());
+    }
+    if has_none {
+        return Err(io::Error::other(format!(
+            "the peer's certificate has no SAN, so it may be a client's; give it one for {from}, or start this \
+             member with --peer-cert-allowed-cn or --peer-skip-client-san-verification"
+        )));
     }
     let Err(failures) = resolver.finds(from, &names).await else { return Ok(()) };
     let all: Vec<_> = addresses.iter().map(IpAddr::to_string).chain(names).collect();
