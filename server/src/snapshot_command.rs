@@ -109,6 +109,7 @@ pub fn run(
                 ));
             }
             let said = restore(reader, &flags).map_err(|error| format!("{path}: {error}"))?;
+            crate::adopt::keep_etcd_out(&data_dir);
             Ok(format!("{said}\n{SAME_IDS}"))
         }
         _ => Err(USAGE.to_owned()),

@@ -9,6 +9,10 @@ mod nested;
 /// Maximum number of nested transactions, including the outermost. etcd's default of `--max-txn-ops` allows no more.
 pub const TXN_DEPTH_MAX: usize = 129;
 
+/// Maximum number of comparisons and operations in a transaction, nested ones included, whatever `--max-txn-ops` is.
+/// Each takes a hundred times as much memory as it can take on the wire.
+pub const TXN_ITEMS_MAX: usize = 100_000;
+
 include!("generated/call.rs");
 
 /// All compiled `.proto` files, as an encoded `google.protobuf.FileDescriptorSet`.

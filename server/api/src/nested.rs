@@ -5,13 +5,14 @@
 
 use prost::Message;
 use prost::bytes::Bytes;
+use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 use tonic::Status;
 
-use crate::TXN_DEPTH_MAX;
 use crate::etcdserverpb::request_op::Request;
 use crate::etcdserverpb::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
+use crate::{TXN_DEPTH_MAX, TXN_ITEMS_MAX};
 
 #[derive(Clone, PartialEq, Message)]
 struct Level {
@@ -41,14 +42,51 @@ enum Kind {
     Txn(Bytes),
 }
 
-/// Decodes a transaction of at most [`TXN_DEPTH_MAX`] levels.
+/// Decodes a transaction of at most [`TXN_DEPTH_MAX`] levels and [`TXN_ITEMS_MAX`] items.
 pub(crate) fn decode(bytes: Bytes) -> Result<TxnRequest, Status> {
+    // An item takes at least two bytes.
+    if bytes.len() > 2 * TXN_ITEMS_MAX && count_items(&bytes) > TXN_ITEMS_MAX {
+        return Err(too_many());
+    }
     TxnRequest::decode(bytes.clone()).or_else(|_| by_level(bytes, TXN_DEPTH_MAX))
 }
 
+fn too_many() -> Status {
+    Status::invalid_argument("etcdserver: too many operations in txn request")
+}
+
+/// Counts the comparisons and operations of an encoded transaction, up to just beyond the limit.
+fn count_items(txn: &[u8]) -> usize {
+    let (mut count, mut pending) = (0, vec![txn]);
+    while let Some(txn) = pending.pop() {
+        for (tag, item) in messages_in(txn).filter(|(tag, _)| (1..=3).contains(tag)) {
+            let nested = messages_in(item).filter(|(kind, _)| tag != 1 && *kind == 4);
+            pending.extend(nested.map(|(_, txn)| txn).filter(|txn| !txn.is_empty()));
+            count += 1;
+            if count > TXN_ITEMS_MAX {
+                return count;
+            }
+        }
+    }
+    count
+}
+
+/// Returns the length-delimited fields of a message with their tags, up to the first malformed field.
+fn messages_in(mut rest: &[u8]) -> impl Iterator<Item = (u32, &[u8])> {
+    std::iter::from_fn(move || {
+        loop {
+            let (tag, kind) = decode_key(&mut rest).ok()?;
+            if kind == WireType::LengthDelimited {
+                let length = usize::try_from(decode_varint(&mut rest).ok()?).ok()?;
+                return Some((tag, rest.split_off(..length)?));
+            }
+            skip_field(kind, tag, &mut rest, DecodeContext::default()).ok()?;
+        }
+    })
+}
+
 fn by_level(bytes: Bytes, depth_left: usize) -> Result<TxnRequest, Status> {
-    let too_deep = || Status::invalid_argument("etcdserver: too many operations in txn request");
-    let depth_left = depth_left.checked_sub(1).ok_or_else(too_deep)?;
+    let depth_left = depth_left.checked_sub(1).ok_or_else(too_many)?;
     let Level { compare, success, failure } =
         Level::decode(bytes).map_err(|error| Status::internal(error.to_string()))?;
     let op = |Op { kind }| {

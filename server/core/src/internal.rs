@@ -13,7 +13,7 @@ use mettle_platform::BoxFuture;
 use tokio::sync::mpsc;
 
 use crate::command::{
-    AuthError, Command, KeyRange, Lineage, MemberChange, MemberRecord, Rejoin, TxnResponse,
+    AuthError, KeyRange, Lineage, MemberChange, MemberRecord, Rejoin, TxnResponse,
 };
 use crate::config::Config;
 use crate::consensus::types::{NodeId, SnapshotMark};
@@ -74,9 +74,6 @@ expose! {
         fn replay_changes(self: &Self, changes: &[MemberChange]) -> Members;
         fn rejoin(self: &mut Self, rejoin: Rejoin);
     }
-    CommandInternals for Command {
-        fn is_auth(image: &[u8]) -> bool;
-    }
     ConfigInternals for Config {
         fn founder_id(self: &Self, peer_urls: &[String]) -> u64;
     }
@@ -103,7 +100,6 @@ expose! {
         fn new(shared: Arc<Shared>) -> Self;
         fn shared(self: &Self) -> &Arc<Shared>;
         fn meters(self: &Self) -> &Arc<Meters>;
-        fn has_unconfirmed_policy(self: &Self) -> bool;
         fn publish(self: Self) -> impl Future<Output = ()> + Send;
         fn shortage(self: &Self) -> Option<Shortage>;
         fn unreachable_arbiters(self: &Self) -> usize;

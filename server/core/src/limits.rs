@@ -59,6 +59,15 @@ pub const PILED_MAX: usize = LEASES_ASKED_MAX / 4;
 /// Maximum size of the record checksums kept from the last compaction for `HashKV`: enough for 349,000 changes.
 pub const FORGOTTEN_BYTES_MAX: usize = 8 << 20;
 
+/// Maximum size of a response that is built in memory: any but that of a range in key order, which is streamed.
+pub const RESPONSE_BYTES_MAX: usize = 256 << 20;
+
+/// Bytes of records, events and responses after which the applier hands over what it has, before it continues.
+pub const APPLIED_BYTES_MAX: usize = 16 << 20;
+
+/// Bytes of events that are kept of one request. Watchers read a larger revision from the store.
+pub const EVENTS_BYTES_MAX: usize = 16 << 20;
+
 /// Bytes of events after which one scan of the key history stops.
 pub const SCAN_BYTES_MAX: usize = 8 << 20;
 

@@ -8,20 +8,21 @@
 //! - A read is checked again if the policy changed before the data was read ([`Permit::confirm`]).
 //! - A change that is not checked when it is applied waits for a read index ([`Permit::confirm_current`]).
 //! - A request that keeps running is checked again whenever the policy changes ([`Permit::owner`]).
-//! - After it starts, a member that is new or has any auth state waits for a read index before it serves a request.
+//! - A member that has just started, or has not heard from the cluster lately, first waits for a read index.
 
 mod rules;
 
 use std::sync::Arc;
 
+use futures_util::{Stream, StreamExt as _};
 use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use mettle_api::Call;
 use mettle_core::auth::{Access, AuthState, Caller, Owner, Policy};
 use mettle_core::command::{AuthChange, AuthError, Body, Proposable, Rejected};
-use mettle_core::internal::{HandleInternals as _, MemberKindInternals as _};
+use mettle_core::internal::MemberKindInternals as _;
 use mettle_core::node::Handle;
 use mettle_core::platform::TlsSession;
-use tonic::Request;
+use tonic::{Request, Status};
 
 use super::Refusal;
 use crate::planted;
@@ -97,9 +98,9 @@ pub(super) async fn authorize<'a>(
         return Err(Refusal::Arbiter);
     }
     // In this order, so that the policy is not older than its confirmation.
-    let is_unconfirmed = node.has_unconfirmed_policy();
+    let has_caught_up = node.has_caught_up();
     let policy = Arc::clone(node.store().auth().policy());
-    let permit = if policy.is_enabled || is_unconfirmed {
+    let permit = if policy.is_enabled || !has_caught_up {
         // Boxed so that this large future does not enlarge the future of every request.
         Box::pin(enforce(node, credentials, call)).await?
     } else {
@@ -117,7 +118,7 @@ async fn enforce<'a>(
     let mut has_caught_up = match call {
         // An operator needs the status most without a quorum, and it reveals no more than the metrics do.
         Call::Status(_) => node.is_replaying_history(),
-        _ => node.has_unconfirmed_policy(),
+        _ => node.may_be_out_of_date(),
     };
     if has_caught_up {
         node.read_index().await?;
@@ -172,7 +173,25 @@ impl Permit<'_> {
 
     /// Returns the caller, for a request that keeps running.
     pub(super) fn owner(self) -> Owner {
-        Owner::new(self.caller.user, self.policy)
+        Owner::new(self.caller.user, self.credentials.token.is_some(), self.policy)
+    }
+
+    /// Ends a download as soon as the caller no longer passes `check`.
+    pub(super) fn guard<T, S, C>(
+        self,
+        pieces: S,
+        check: C,
+    ) -> impl Stream<Item = Result<T, Status>> + use<T, S, C>
+    where
+        S: Stream<Item = Result<T, Status>>,
+        C: Fn(Access<'_>) -> Result<(), AuthError>,
+    {
+        let (node, mut owner) = (self.node.clone(), self.owner());
+        pieces.map(move |piece| {
+            owner.update(node.store().auth().policy());
+            owner.access().and_then(&check).map_err(Refusal::from)?;
+            piece
+        })
     }
 
     /// Accepts a signed token from an older auth revision, for a request that needs no permission on keys.

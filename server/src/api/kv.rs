@@ -1,12 +1,13 @@
 //! The KV service: `Range`, `RangeStream`, `Put`, `DeleteRange`, `Txn` and `Compact`.
 
 mod reads;
+mod writes;
 
 use http::Extensions;
 use mettle_api::etcdserverpb::kv_server;
 use mettle_api::{Call, etcdserverpb as pb};
 use mettle_core::command::{
-    CompactRequest, DeleteRangeRequest, PutRequest, RangeRequest, TxnRequest,
+    CompactRequest, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use mettle_core::internal::HandleInternals as _;
 use mettle_core::meters::Operation;
@@ -43,8 +44,15 @@ impl Kv {
         Ok(())
     }
 
-    fn answer<A: IntoProto>(&self, revision: i64, answer: A) -> Response<A::Wire> {
-        Response::new(answer.under(header(&self.node, revision)))
+    fn answer<A: IntoProto>(
+        &self,
+        revision: i64,
+        answer: A,
+        extensions: Extensions,
+    ) -> Response<A::Wire> {
+        let mut response = Response::new(answer.under(header(&self.node, revision)));
+        *response.extensions_mut() = extensions;
+        response
     }
 }
 
@@ -96,9 +104,7 @@ impl kv_server::Kv for Kv {
         timer.finish(read.is_ok());
         permit.confirm(Call::Range(&wire)).await?;
         let (found, extensions) = read?;
-        let mut response = self.answer(found.revision, found);
-        *response.extensions_mut() = extensions;
-        Ok(response)
+        Ok(self.answer(found.revision, found, extensions))
     }
 
     type RangeStreamStream = Pieces;
@@ -117,9 +123,12 @@ impl kv_server::Kv for Kv {
             self.node.read_index().await.map_err(Refusal::from)?;
         }
         // Pin the revision first, so that the stream contains nothing written after the permission check below.
-        let mut pieces = Response::new(range_stream::pieces(self.node.clone(), request));
-        permit.confirm(Call::RangeStream(&wire)).await?;
+        let pieces = range_stream::pieces(self.node.clone(), request);
+        let permit = permit.confirm(Call::RangeStream(&wire)).await?;
+        let pieces = permit.guard(pieces, move |access| access.read(&wire.key, &wire.range_end));
+        let mut pieces = Response::<Pieces>::new(Box::pin(pieces));
         pieces.extensions_mut().insert(STREAM_CHUNK_TIMEOUT);
+        pieces.extensions_mut().insert(self.node.shared().contention.clone());
         Ok(pieces)
     }
 
@@ -131,8 +140,8 @@ impl kv_server::Kv for Kv {
         validate::put(&request)?;
         self.bounded(&request)?;
         let permit = authorize(&self.node, &credentials, Call::Put(&request)).await?;
-        let put = permit.propose(PutRequest::from(request)).await?;
-        Ok(self.answer(put.revision, put))
+        let (put, extensions) = self.write(&permit, PutRequest::from(request), None).await?;
+        Ok(self.answer(put.revision, put, extensions))
     }
 
     async fn delete_range(
@@ -143,8 +152,14 @@ impl kv_server::Kv for Kv {
         validate::delete_range(&request)?;
         self.bounded(&request)?;
         let permit = authorize(&self.node, &credentials, Call::DeleteRange(&request)).await?;
-        let deleted = permit.propose(DeleteRangeRequest::from(request)).await?;
-        Ok(self.answer(deleted.revision, deleted))
+        let (request, mut room) = (DeleteRangeRequest::from(request), None);
+        if request.prev_kv && !request.range.is_single() {
+            let success = vec![RequestOp::DeleteRange(request.clone())];
+            let txn = TxnRequest { compare: Vec::new(), success, failure: Vec::new() };
+            room = Box::pin(self.reserve(txn)).await?;
+        }
+        let (deleted, extensions) = self.write(&permit, request, room).await?;
+        Ok(self.answer(deleted.revision, deleted, extensions))
     }
 
     async fn txn(
@@ -163,11 +178,13 @@ impl kv_server::Kv for Kv {
             read?
         } else {
             self.bounded(&request)?;
-            (permit.propose(TxnRequest::try_from(request)?).await?, Extensions::new())
+            let (request, mut room) = (TxnRequest::try_from(request)?, None);
+            if request.reads_ranges() {
+                room = Box::pin(self.reserve(request.clone())).await?;
+            }
+            self.write(&permit, request, room).await?
         };
-        let mut response = self.answer(done.revision, done);
-        *response.extensions_mut() = extensions;
-        Ok(response)
+        Ok(self.answer(done.revision, done, extensions))
     }
 
     async fn compact(

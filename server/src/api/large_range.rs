@@ -25,7 +25,7 @@ use crate::probe;
 ///
 /// # Source
 /// etcd `v3rpc/grpc.go`, `maxSendBytes`.
-pub(super) const BYTES_MAX: usize = i32::MAX as usize;
+const BYTES_MAX: usize = i32::MAX as usize;
 
 /// A streamed Range response of known length, passed to the body writer as a response extension.
 #[derive(Clone)]
@@ -113,6 +113,6 @@ fn keys(kvs: Vec<KeyValue>) -> pb::RangeResponse {
 }
 
 /// Returns the error for a response of `bytes` bytes, which exceeds [`BYTES_MAX`].
-pub(super) fn too_long(bytes: usize) -> Status {
+fn too_long(bytes: usize) -> Status {
     ProtocolError::ResponseTooLarge { bytes, bytes_max: BYTES_MAX }.into()
 }

@@ -172,10 +172,15 @@ impl maintenance_server::Maintenance for Maintenance {
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         let (credentials, request) = open(request);
         let permit = authorize(&self.node, &credentials, Call::Snapshot(&request)).await?;
-        // Like etcd, send the local state without a read index, however stale it is.
+        // etcd sends its local state, so a member that is cut off gives stale backups without an error.
+        let is_stale = false;
+        let is_stale = if planted!("backup_without_read_index") { true } else { is_stale };
+        if !is_stale {
+            self.node.read_index().await.map_err(Refusal::from)?;
+        }
         let began = self.node.platform().clock.now();
         let writer = read(&self.node, |store| Writer::begin(Arc::clone(store)).map(Ok)).await?;
-        permit.confirm(Call::Snapshot(&request)).await?;
+        let permit = permit.confirm(Call::Snapshot(&request)).await?;
         let whole = (self.node.clone(), writer, began);
         let pieces = stream::try_unfold(whole, async |(node, mut writer, began)| {
             let (next, writer) = read_on(&node, move || {
@@ -193,7 +198,7 @@ impl maintenance_server::Maintenance for Maintenance {
             let answer = pb::SnapshotResponse { header: None, remaining_bytes, blob, version };
             Ok::<_, Status>(Some((answer, (node, writer, began))))
         });
-        Ok(Response::new(Box::pin(pieces)))
+        Ok(Response::new(Box::pin(permit.guard(pieces, |access| access.admin()))))
     }
 
     async fn move_leader(

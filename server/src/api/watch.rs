@@ -80,6 +80,8 @@ impl Service<http::Request<Body>> for WatchService {
 
 /// Ends a stream whose watchers were never authorized. Clients reopen a stream after `Unavailable`.
 const AUTH_ENABLED: &str = "etcdserver: authentication was enabled after the watch was created";
+/// Ends a stream in the same way, so that a client that knows the new password resumes its watchers.
+const PASSWORD_CHANGED: &str = "etcdserver: the password was changed after the watch was created";
 
 struct Watch {
     node: Handle,
@@ -230,6 +232,9 @@ fn authorized_hub<'n>(
     {
         if owner.lacks_credentials() {
             return Err(Status::unavailable(AUTH_ENABLED));
+        }
+        if owner.has_old_password() {
+            return Err(Status::unavailable(PASSWORD_CHANGED));
         }
         if planted!("watcher_outlives_permission") {
             return Ok(hub);

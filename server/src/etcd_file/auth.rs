@@ -34,12 +34,12 @@ pub(super) fn read<S: Source>(file: &File<S>) -> Result<Policy, ReadError> {
         let (name, user): (_, authpb::User) = decode("user", key, value)?;
         let has_password = !user.options.is_some_and(|options| options.no_password);
         let password = has_password.then_some(PasswordHash(user.password));
-        policy.users.insert(name, User::new(password, user.roles.into_iter().collect()));
+        policy.users.insert_mut(name, User::new(password, user.roles.into_iter().collect()));
         Ok(())
     })?;
     file.items(ROLES, &mut |key, value| {
         let (name, role): (_, authpb::Role) = decode("role", key, value)?;
-        policy.roles.insert(name, role.key_permission.into_iter().map(Into::into).collect());
+        policy.roles.insert_mut(name, role.key_permission.into_iter().map(Into::into).collect());
         Ok(())
     })?;
     Ok(policy)

@@ -1,16 +1,16 @@
 //! Opens the data directory of a stopped member, so that its data can be copied.
 //!
-//! The state file lags the WAL, by seconds if the member was killed. So both are opened as at startup and the committed
-//! entries are applied, but no peer is contacted and no new boot is recorded.
+//! The state file lags the WAL, by seconds if the member was killed. So both are opened as at startup and the whole
+//! log is applied: the commit index on disk lags too, so any entry may have been acknowledged. The cluster may still
+//! discard some of them, so the state file stays as it is.
 
 use std::io;
 
-use mettle_core::apply::apply_batch;
-use mettle_core::command::Command;
+use mettle_core::apply;
 use mettle_core::config::Config;
-use mettle_core::consensus::types::{Entry, NodeId, Payload, Stored};
-use mettle_core::mvcc::{Store, StoreError};
+use mettle_core::mvcc::{Store, StoreError, salvage};
 use mettle_core::node::Fatal;
+use mettle_core::node::storage::snapshot::STATE_FILE;
 use mettle_core::platform::{Platform, blocking};
 
 use super::startup::{Marker, Misfit, Reading, Record};
@@ -20,10 +20,8 @@ use super::{contents, data_dir, driver};
 /// The data of a stopped member.
 #[derive(Debug)]
 pub struct Stopped {
-    /// The store, with all entries applied that are known to be committed.
+    /// The store, with every entry of the log applied. Changes to it stay in memory.
     pub store: Store,
-    /// Number of later writes in the WAL. Only the other members know whether they are committed.
-    pub writes_left: usize,
 }
 
 /// Opens the WAL and the store in a data directory. Only the limits are taken from `config`, not the identity.
@@ -46,55 +44,30 @@ pub async fn open_stopped(config: &Config, platform: &Platform) -> Result<Stoppe
     }
     // Ignore the configured cluster: its addresses may belong to another member.
     let config = Config { initial_cluster: Vec::new(), ..config.clone() };
-    let Record { identity, founders, .. } = Record::load(&files, &driver::flags(&config, 0));
+    let Record { identity, .. } = Record::load(&files, &driver::flags(&config, 0));
     let found = contents::examine(&config, platform, identity, Reading::Together).await?;
     match found.contents.misfit {
         Some(Misfit::ArbiterStore { .. }) => return Err(StoreError::OfArbiter.into()),
         Some(Misfit::DataStore) => return Err(StoreError::OfDataMember.into()),
         None => {}
     }
-    let mut opened = found.opened.ok_or(found.error.unwrap_or(Fatal::LogLost))?;
-    opened.assume(&founders);
-    let (Opened { store, stored, .. }, own) = (opened, identity.member_id);
-    Ok(blocking(disk, move || catch_up(store, stored, own)).await?)
-}
-
-/// Applies the entries that are known to be committed.
-fn catch_up(store: Store, stored: Stored, own: NodeId) -> Result<Stopped, StoreError> {
-    let Stored { hard_state, snapshot, entries, .. } = stored;
-    let known = entries.partition_point(|entry| entry.index <= hard_state.commit);
-    let (committed, rest) = entries.split_at(known);
-    apply_batch(&store, committed)?;
-    let decides_alone = |store: &Store| {
-        let cluster = store.cluster();
-        let changed = Some(&cluster.membership).filter(|membership| !membership.voters.is_empty());
-        changed.unwrap_or(&snapshot.membership).voters == [own]
+    let Opened { store, stored, .. } = found.opened.ok_or(found.error.unwrap_or(Fatal::LogLost))?;
+    blocking(disk, move || drop(store)).await;
+    let file = disk.state_file(STATE_FILE).map_err(Fatal::io(format!("open {STATE_FILE}")))?;
+    let replay = move || {
+        let store = salvage::open_detached(&file.into(), identity, config.limits.store)?;
+        apply::replay(&store, &stored.entries).map(|()| Stopped { store })
     };
-    // Every durable entry in a sole voter's WAL is committed, up to the entry that adds another voter.
-    let changes_members = |entry: &Entry| matches!(entry.payload, Payload::Membership { .. });
-    for part in rest.split_inclusive(changes_members) {
-        if !decides_alone(&store) {
-            break;
-        }
-        apply_batch(&store, part)?;
-    }
-    let applied = store.applied().index;
-    let left = rest.iter().filter(|entry| entry.index > applied && is_write(entry));
-    let writes_left = left.count();
-    Ok(Stopped { store, writes_left })
-}
-
-/// Returns whether `entry` is a client write.
-pub(super) fn is_write(entry: &Entry) -> bool {
-    let Payload::Command(command) = &entry.payload else { return false };
-    Command::decode(command).is_ok_and(|command| command.body.is_write())
+    Ok(blocking(disk, replay).await?)
 }
 
 #[cfg(not(madsim))]
 #[cfg(test)]
 mod tests {
-    use mettle_core::command::{Body, Header, ProposalId};
-    use mettle_core::consensus::types::{AppendBatch, AppendToken, HardState};
+    use mettle_core::command::{Body, Command, Header, ProposalId};
+    use mettle_core::consensus::types::{
+        AppendBatch, AppendToken, Entry, HardState, NodeId, Payload,
+    };
     use mettle_core::identity::BootId;
     use mettle_core::node::membership::initial_members::founders;
     use mettle_core::node::membership::members_file::MembersFile;
@@ -118,9 +91,10 @@ mod tests {
         Entry { index, term: 1, payload: Payload::Command(command) }
     }
 
-    /// Returns `(revision, writes_left)` for a member of `cluster` with four writes in its WAL and commit index 2.
-    async fn left_by(cluster: &str) -> (i64, usize) {
-        let name = format!("mettle-stopped-{}-{}", std::process::id(), cluster.len());
+    #[tokio::test]
+    async fn the_copy_has_entries_beyond_the_commit_index_and_the_member_does_not() {
+        let cluster = "own=http://127.0.0.1:7001,other=http://localhost:2380";
+        let name = format!("mettle-stopped-{}", std::process::id());
         let folder = std::env::temp_dir().join(name);
         drop(std::fs::remove_dir_all(&folder));
         let platform = real::platform(&folder).unwrap();
@@ -142,21 +116,11 @@ mod tests {
         let kept = MembersFile::of_founders(identity, founders(&config_then));
         kept.write(&*platform.disk).await.unwrap();
         // The default flags have another member's peer URL.
-        let Stopped { store, writes_left } = open_stopped(&config(&[]), &platform).await.unwrap();
-        let revision = store.revision();
-        drop(store);
+        let Stopped { store } = open_stopped(&config(&[]), &platform).await.unwrap();
+        assert_eq!(store.revision(), 5);
+        store.flush().unwrap();
+        let file = platform.disk.state_file(STATE_FILE).unwrap();
+        assert_eq!(Store::open(file, identity, crate::fixtures::TINY).unwrap().revision(), 1);
         std::fs::remove_dir_all(&folder).unwrap();
-        (revision, writes_left)
-    }
-
-    #[tokio::test]
-    async fn an_only_voter_has_committed_all_that_it_wrote() {
-        assert_eq!(left_by("own=http://127.0.0.1:7001").await, (5, 0));
-    }
-
-    #[tokio::test]
-    async fn one_of_several_voters_applies_up_to_its_commit_index() {
-        let cluster = "own=http://127.0.0.1:7001,other=http://localhost:2380";
-        assert_eq!(left_by(cluster).await, (3, 2));
     }
 }

@@ -17,7 +17,7 @@ use mettle_core::meters::Meters;
 use mettle_core::node::event::Event;
 use mettle_core::node::event_loop::EventLoop;
 use mettle_core::node::flow::range_pacing::RangePacer;
-use mettle_core::node::handle::Shared;
+use mettle_core::node::handle::{Freshness, Shared};
 use mettle_core::node::integrity::scrub;
 use mettle_core::node::lease::lessor;
 use mettle_core::node::membership::bootstrap;
@@ -29,7 +29,7 @@ use mettle_core::peer::{
     ByteBudget, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Peers, Traffic,
 };
 use mettle_core::platform::{BoxFuture, Platform, timeout};
-use mettle_core::transport::{Drain, Settings};
+use mettle_core::transport::{Contention, Drain, Settings};
 use mettle_core::watch::Hub;
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -77,7 +77,7 @@ impl Running {
             inbox,
             ..
         } = components;
-        let Storage { mut wal, mut store, core, beginning, markers, policy_age } = storage;
+        let Storage { mut wal, mut store, core, beginning, markers } = storage;
         let meters = Meters::new(platform.clock.clone());
         wal.set_meters(meters.clone());
         store.set_meters(meters.clone());
@@ -110,6 +110,7 @@ impl Running {
             hub_work: Notify::new(),
             reads: ByteBudget::new(config.limits.reads_bytes),
             answers: ByteBudget::new(config.limits.answers_bytes),
+            contention: Contention::default(),
             pace: Mutex::new(pace),
             store: RwLock::new(Arc::new(store)),
             findings: CorruptionReports::default(),
@@ -124,7 +125,7 @@ impl Running {
             traffic,
             peers: peers.clone(),
             authenticator: Authenticator::new(components.auth, platform.clone()),
-            policy_age,
+            freshness: Freshness::new(now),
             config,
             platform,
             ballast,

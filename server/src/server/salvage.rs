@@ -1,7 +1,7 @@
 //! Recovers the intact data of a stopped member whose WAL or state file is damaged or missing.
 //!
 //! Nothing in the data directory is modified, and repair marker files are ignored. The intact part of the store is
-//! brought up to date with the committed entries that follow it. A damaged store is instead rebuilt from the WAL, if
+//! brought up to date with the entries that follow it. A damaged store is instead rebuilt from the WAL, if
 //! the WAL starts at index 1 and reaches at least the store's applied index.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use mettle_core::apply::apply_batch;
+use mettle_core::apply;
 use mettle_core::command::{Body, Command, CompareTarget, PutRequest, RequestOp, TxnRequest};
 use mettle_core::config::{self, Config};
 use mettle_core::consensus::types::{Entry, Index, Payload};
@@ -22,8 +22,6 @@ use mettle_core::node::membership::members_file::MembersFile;
 use mettle_core::node::storage::snapshot::STATE_FILE;
 use mettle_core::platform::{Open, Platform, StateFile, blocking};
 use mettle_core::wal::salvage::{Log, owner};
-
-use super::offline::is_write;
 
 /// The data recovered by [`salvage`].
 #[derive(Debug)]
@@ -141,7 +139,7 @@ impl Replay {
         })
     }
 
-    /// Applies committed entries below `end`. Returns the reason if damage stops it.
+    /// Applies the entries below `end`. Returns the reason if damage stops it.
     fn apply(
         &self,
         store: &Store,
@@ -162,13 +160,15 @@ impl Replay {
             if differs || entry.term < applied.term {
                 break "the WAL's terms do not match the state file's last applied entry";
             }
-            if !self.log.is_committed(next) && !self.is_only_voter(store) {
+            // In a damaged WAL, a lost batch may have overwritten an uncommitted entry.
+            let is_intact = self.log.warnings.is_empty();
+            if !is_intact && !self.log.is_committed(next) && !self.is_only_voter(store) {
                 return Ok(None);
             }
             if losses.has_gaps || reads_placeholder(store, losses, entry)? {
                 break "the result of the next entry may depend on damaged data";
             }
-            apply_batch(store, std::slice::from_ref(entry))?;
+            apply::replay(store, std::slice::from_ref(entry))?;
         };
         Ok(Some(reason.to_owned()))
     }
@@ -201,6 +201,12 @@ impl Replay {
             warnings: warnings.collect(),
         })
     }
+}
+
+/// Returns whether `entry` is a client write.
+fn is_write(entry: &Entry) -> bool {
+    let Payload::Command(command) = &entry.payload else { return false };
+    Command::decode(command).is_ok_and(|command| command.body.is_write())
 }
 
 /// Returns whether `entry` depends on a damaged value, through a comparison or `ignore_value`.

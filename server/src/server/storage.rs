@@ -14,10 +14,9 @@ use mettle_core::consensus::types::{
 use mettle_core::consensus::{self, Core};
 use mettle_core::identity::{BootId, Identity};
 use mettle_core::internal::{
-    AdvertisedStateInternals as _, CommandInternals as _, CoreInternals as _, LineageInternals as _,
+    AdvertisedStateInternals as _, CoreInternals as _, LineageInternals as _,
 };
 use mettle_core::mvcc::Store;
-use mettle_core::node::handle::PolicyAge;
 use mettle_core::node::integrity::markers_in;
 use mettle_core::node::membership::initial_members;
 use mettle_core::node::{Fatal, storage::sim_report, storage::snapshot};
@@ -54,7 +53,6 @@ pub(super) struct Storage {
     pub(super) beginning: BootState,
     /// The lineage markers in the log: entries with which each new leader identifies its term.
     pub(super) markers: Vec<Lineage>,
-    pub(super) policy_age: PolicyAge,
 }
 
 impl Opened {
@@ -208,14 +206,12 @@ impl Opened {
         let last_index = self.last_index();
         let Opened { wal, store, stored, boot: life, delay, .. } = self;
         let markers = markers_in(&stored.entries).collect();
-        let mut commands = stored.entries.iter().filter_map(command_of);
-        let policy_age = PolicyAge::new(commands.any(|command| Command::is_auth(command)));
         let beginning = BootState { life, term: stored.hard_state.term, last_index };
         sim_report::opened(&store, &stored);
         tracing::info!(%life, term = beginning.term, last_index, "opened storage: starting Raft");
         let mut core = Core::new(core, stored);
         core.advance_election_timer(delay.div_duration_f64(tick).round() as u32);
-        Storage { wal, store, core, beginning, markers, policy_age }
+        Storage { wal, store, core, beginning, markers }
     }
 }
 

@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use mettle_core::mvcc::StoreError;
+use mettle_core::mvcc::{AppliedMark, Store, StoreError};
 use mettle_core::node::Fatal;
 use mettle_core::node::storage::snapshot::STATE_FILE;
 use mettle_core::platform::{Platform, real};
@@ -53,14 +53,14 @@ pub(super) fn save(file: &str, flags: &Flags, is_salvage: bool) -> Result<String
     let (runtime, platform) = lock(&directory)?;
     let _log_lock = wal_dir::place(&directory, flags.wal_dir.as_deref()).map_err(hint)?;
     let opened = runtime.block_on(server::open_stopped(&config, &platform));
-    let Stopped { store, writes_left } = opened.map_err(|error| match error {
+    let Stopped { store } = opened.map_err(|error| match error {
         Fatal::Store(StoreError::OfArbiter) => told(&NO_KEYS),
         error => hint(told(&error)),
     })?;
-    let revision = store.revision();
+    let summary = saved(file, &store, 0);
     let writer = Writer::begin(Arc::new(store)).map_err(|error| hint(told(&error)))?;
     write(writer, file).map_err(|error| format!("{file}: {error}"))?;
-    Ok(saved(file, revision, writes_left))
+    Ok(summary)
 }
 
 /// Saves the intact data, and returns a report of what was omitted.
@@ -76,10 +76,10 @@ fn salvage(file: &str, flags: &Flags) -> Result<String, String> {
     let salvaged = salvaged.map_err(|error| told(&error))?;
     let losses = losses(&salvaged);
     let Salvaged { store, damaged, writes_left, .. } = salvaged;
-    let revision = store.revision();
+    let summary = saved(file, &store, writes_left);
     let writer = Writer::omitting(Arc::new(store), damaged).map_err(|error| told(&error))?;
     write(writer, file).map_err(|error| format!("{file}: {error}"))?;
-    Ok(format!("{}\n{losses}", saved(file, revision, writes_left)))
+    Ok(format!("{summary}\n{losses}"))
 }
 
 fn lock(directory: &Path) -> Result<(Runtime, Platform), String> {
@@ -95,14 +95,16 @@ fn lock(directory: &Path) -> Result<(Runtime, Platform), String> {
     Ok((runtime, platform))
 }
 
-fn saved(file: &str, revision: i64, writes_left: usize) -> String {
-    let saved = format!("saved {file} at revision {revision}");
-    if writes_left == 0 {
-        return saved;
-    }
+fn saved(file: &str, store: &Store, writes_left: usize) -> String {
+    let (revision, AppliedMark { term, index }) = (store.revision(), store.applied());
+    let omitted = match writes_left {
+        0 => String::new(),
+        _ => format!(", without the last {writes_left} writes in the WAL"),
+    };
+    // A deposed leader's log can be the longest, so the revision does not tell which file is the newest.
     format!(
-        "{saved}, without the last {writes_left} writes in the WAL, which the cluster may have committed. Save the \
-         other members too, and keep the file with the highest revision"
+        "saved {file} at revision {revision}, term {term}, index {index}{omitted}. Of several members' files, keep the \
+         one with the highest term, and then the highest index"
     )
 }
 

@@ -1,5 +1,7 @@
 //! Decodes committed entries into a batch, and decides whether it can be applied without disk I/O.
 
+use std::collections::VecDeque;
+
 use crate::command::{Command, ProposalId};
 use crate::consensus::types::{Entry, Membership, Payload};
 use crate::mvcc::{AppliedMark, Store, StoreError};
@@ -10,7 +12,7 @@ const INLINE_BYTES_MAX: usize = 256 << 10;
 
 /// Decoded committed entries that are not applied yet, in log order.
 pub struct Batch {
-    pub(super) decoded: Vec<(AppliedMark, DecodedEntry)>,
+    pub(super) decoded: VecDeque<(AppliedMark, DecodedEntry)>,
     /// Whether the batch is small and needs no disk I/O.
     pub(super) is_brief: bool,
 }
@@ -28,15 +30,25 @@ pub(super) enum DecodedEntry {
 }
 
 impl Batch {
+    /// Returns whether all entries are applied.
+    pub fn is_done(&self) -> bool {
+        self.decoded.is_empty()
+    }
+
+    /// Returns whether the next entries can be applied without a switch to a blocking thread.
+    pub fn is_brief(&self) -> bool {
+        self.is_brief
+    }
+
     /// Decodes entries, skipping those at or below the applied index.
-    pub(super) fn read(store: &Store, entries: &[Entry]) -> Result<Batch, StoreError> {
+    pub fn read(store: &Store, entries: &[Entry]) -> Result<Batch, StoreError> {
         let applied = store.applied().index;
         let news = &entries[entries.partition_point(|entry| entry.index <= applied)..];
         let mark = |entry: &Entry| AppliedMark { index: entry.index, term: entry.term };
         let is_keyless = store.limits().is_keyless;
-        let mut decoded = Vec::with_capacity(news.len());
+        let mut decoded = VecDeque::with_capacity(news.len());
         for entry in news {
-            decoded.push((mark(entry), DecodedEntry::read(entry, is_keyless)?));
+            decoded.push_back((mark(entry), DecodedEntry::read(entry, is_keyless)?));
         }
         Ok(Batch { decoded, is_brief: false })
     }

@@ -8,6 +8,7 @@ use crate::command::{
     ProposalId, Rejected,
 };
 use crate::consensus::types::{Entry, Membership, Term};
+use crate::limits::APPLIED_BYTES_MAX;
 use crate::meters::Meters;
 use crate::mvcc::{
     AppliedMark, ApplyResult, Changes, Cluster, EventKind, HashKv, Store, StoreError, Writer,
@@ -47,17 +48,62 @@ impl Outcome {
     }
 }
 
-/// Applies committed entries as one atomic batch, and advances the applied index with them.
+/// The proposals whose callers wait for a response. Those of the others have no keys or values.
+#[derive(Clone, Copy, Debug)]
+pub enum Callers {
+    /// No proposals.
+    None,
+    /// Those of one process.
+    Of {
+        /// Its member id.
+        member: u64,
+        /// Its boot count.
+        boot: u64,
+    },
+    /// All proposals.
+    All,
+}
+
+impl Callers {
+    fn include(self, id: ProposalId) -> bool {
+        if planted!("every_member_builds_responses") {
+            return true;
+        }
+        match self {
+            Callers::None => false,
+            Callers::Of { member, boot } => (id.member, id.boot) == (member, boot),
+            Callers::All => true,
+        }
+    }
+}
+
+/// Applies committed entries, advances the applied index with them, and returns all their responses and events.
 ///
 /// Entries at or below the applied index are skipped. Until [`Store::flush`], only the WAL makes the batch durable.
 pub fn apply_batch(store: &Store, entries: &[Entry]) -> Result<Outcome, StoreError> {
-    Batch::read(store, entries)?.apply(store)
+    let (mut batch, mut all) = (Batch::read(store, entries)?, Outcome::default());
+    while !batch.is_done() {
+        let Outcome { answers, events } = batch.apply_some(store, Callers::All)?;
+        all.answers.extend(answers);
+        all.events.extend(events);
+    }
+    Ok(all)
+}
+
+/// Like [`apply_batch`], but keeps no responses or events, so that its memory is bounded.
+pub fn replay(store: &Store, entries: &[Entry]) -> Result<(), StoreError> {
+    store.want_previous(false);
+    let mut batch = Batch::read(store, entries)?;
+    while !batch.is_done() {
+        batch.apply_some(store, Callers::None)?;
+    }
+    Ok(())
 }
 
 impl Batch {
-    /// Applies all entries of the batch to `store`.
-    pub fn apply(&self, store: &Store) -> Result<Outcome, StoreError> {
-        let Some((last, _)) = self.decoded.last() else { return Ok(Outcome::default()) };
+    /// Applies the next entries to `store` atomically, until they hold [`APPLIED_BYTES_MAX`] of memory.
+    pub fn apply_some(&mut self, store: &Store, callers: Callers) -> Result<Outcome, StoreError> {
+        let Some((last, _)) = self.decoded.back() else { return Ok(Outcome::default()) };
         if planted!("applied_index_ahead_of_data") {
             store.commit_mark_early(*last)?;
         }
@@ -74,11 +120,13 @@ impl Batch {
             let mut outcome =
                 Outcome { answers: Vec::with_capacity(count), events: Vec::with_capacity(count) };
             let mut timer = store.meters.as_deref().map(Meters::batch);
-            for (mark, decoded) in &self.decoded {
+            while writer.held_bytes < crate::threshold!(APPLIED_BYTES_MAX, 1024)
+                && let Some((mark, decoded)) = &self.decoded.pop_front()
+            {
                 let answered = outcome.answers.len();
                 #[cfg(madsim)]
                 let report = sim_report::Report::begin(writer, decoded);
-                apply_entry(writer, *mark, decoded, &mut outcome)?;
+                apply_entry(writer, *mark, decoded, callers, &mut outcome)?;
                 #[cfg(madsim)]
                 report.send(writer, *mark, decoded, outcome.answers.get(answered));
                 if let Some(timer) = &mut timer
@@ -92,6 +140,9 @@ impl Batch {
             }
             Ok(outcome)
         })?;
+        crate::at_limit!("APPLIED_BYTES_MAX", !self.is_done());
+        // The write buffer may be full now, and only a blocking thread may empty it.
+        self.is_brief = false;
         if let Some(meters) = &store.meters {
             meters.count_put_bytes(outcome.put_bytes());
             if has_compaction && !store.is_removing() {
@@ -129,6 +180,7 @@ fn apply_entry(
     writer: &mut Writer<'_>,
     mark: AppliedMark,
     decoded: &DecodedEntry,
+    callers: Callers,
     outcome: &mut Outcome,
 ) -> Result<(), StoreError> {
     let applied = writer.applied().index;
@@ -147,10 +199,15 @@ fn apply_entry(
         DecodedEntry::Command(Command { header, body }) => {
             // Only the first copy of a retried proposal is applied and gets a response.
             if writer.admit(header.id) {
-                let answer = match authorize(writer, header, body) {
+                let has_caller = callers.include(header.id);
+                writer.begin_request(has_caller);
+                let mut answer = match authorize(writer, header, body) {
                     Ok(()) => apply_body(writer, body, mark.term)?,
                     Err(error) => Err(Rejected::Auth(error)),
                 };
+                if has_caller && !writer.is_responding() {
+                    answer = Ok(Applied::TooLarge);
+                }
                 outcome.answers.push((header.id, answer));
                 outcome.events.extend(writer.end_request());
                 if planted!("rejected_entry_keeps_applied_index")

@@ -64,7 +64,7 @@ impl Access<'_> {
         if is_current { Ok(()) } else { Err(AuthError::OldRevision) }
     }
 
-    /// Requires the role `root`. As in etcd, the age of the credentials does not matter.
+    /// Requires the role `root`. As in etcd, the auth revision of the credentials does not matter.
     pub fn admin(&self) -> Result<(), AuthError> {
         self.role(ROOT)
     }
@@ -114,7 +114,8 @@ impl Access<'_> {
     ) -> Result<(), AuthError> {
         self.current_user()?;
         let is_allowed = |user: &User| {
-            user.roles.contains(ROOT) || granted(user.grants(self.policy)).cover(key, range_end)
+            user.roles.contains(ROOT)
+                || granted(&self.policy.grants(self.name, user)).cover(key, range_end)
         };
         if self.is_exempt() || self.user.is_some_and(is_allowed) {
             return Ok(());

@@ -10,9 +10,10 @@ use sha2::{Digest as _, Sha256};
 use tokio::sync::Semaphore;
 
 use super::used_tokens::UsedTokens;
-use super::{AuthState, Caller, SimpleToken};
+use super::{AuthState, Caller, SimpleToken, User};
 use crate::command::{AuthError, PasswordHash};
 use crate::limits::{PASSWORDS_QUEUED_MAX, TOKEN_BYTES_MAX, TOKENS_MAX};
+use crate::planted;
 use crate::platform::{Platform, reading};
 
 /// A member's authentication settings.
@@ -68,6 +69,17 @@ pub struct Claims {
     pub revision: u64,
     /// The expiry, in seconds since the Unix epoch.
     pub exp: Option<u64>,
+    /// The [fingerprint](PasswordHash::fingerprint) of the password at the login. etcd's tokens have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credential: Option<String>,
+}
+
+impl PasswordHash {
+    /// Returns a digest that changes with the password. It hides the salt, so it does not help to guess the password.
+    pub fn fingerprint(&self) -> String {
+        let digest: [u8; 32] = Sha256::digest(&self.0).into();
+        format!("{:x}", u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes")))
+    }
 }
 
 /// The local part of authentication. Nothing here is replicated or persisted.
@@ -110,16 +122,21 @@ impl Authenticator {
         let caller = match &self.config.tokens {
             TokenKind::None => None,
             TokenKind::Simple => SimpleToken::parse(token).and_then(|it| self.simple(it, state)),
-            TokenKind::Signed(signer) => self.signed(token, &**signer),
+            TokenKind::Signed(signer) => {
+                self.claims(token, &**signer).map(|it| holder(it, state)).transpose()?
+            }
         };
         caller.filter(|caller| !caller.user.is_empty()).ok_or(AuthError::InvalidToken)
     }
 
     /// Returns whether `token` claims to have been issued after `state`, the auth state at log index `applied`.
     pub fn is_ahead(&self, token: &[u8], state: &AuthState, applied: u64) -> bool {
-        match SimpleToken::parse(token) {
-            Some(token) => token.index > applied,
-            None => self.identify(token, state).is_ok_and(|it| it.revision > state.policy.revision),
+        match (SimpleToken::parse(token), &self.config.tokens) {
+            (Some(token), _) => token.index > applied,
+            (None, TokenKind::Signed(signer)) => {
+                self.claims(token, &**signer).is_some_and(|it| it.revision > state.policy.revision)
+            }
+            (None, _) => false,
         }
     }
 
@@ -129,13 +146,14 @@ impl Authenticator {
         Some(Caller { user, revision: state.policy.revision })
     }
 
-    fn signed(&self, token: &[u8], signer: &dyn TokenSigner) -> Option<Caller> {
+    /// Returns the claims of a signed token that is authentic and has not expired.
+    fn claims(&self, token: &[u8], signer: &dyn TokenSigner) -> Option<Claims> {
         if token.len() > TOKEN_BYTES_MAX {
             return None;
         }
         let hash: [u8; 32] = Sha256::digest(token).into();
         let known = self.verified.lock().expect("lock poisoned").get(&hash).cloned();
-        let Claims { username, revision, exp } = known.or_else(|| {
+        let claims = known.or_else(|| {
             let claims = signer.verify(token)?;
             let mut verified = self.verified.lock().expect("lock poisoned");
             if verified.len() >= TOKENS_MAX {
@@ -144,18 +162,19 @@ impl Authenticator {
             verified.insert(hash, claims.clone());
             Some(claims)
         })?;
-        let is_valid = exp.is_none_or(|exp| self.now_ms() / 1000 < exp);
-        is_valid.then_some(Caller { user: username, revision })
+        claims.exp.is_none_or(|exp| self.now_ms() / 1000 < exp).then_some(claims)
     }
 
-    /// Issues a signed token for `caller`. Returns `None` if the queue shared with password hashing is full.
+    /// Issues a signed token for `caller`, which lasts no longer than its `password`. Returns `None` if the queue shared with password hashing is full.
     pub async fn sign(
         &self,
         signer: &Arc<dyn TokenSigner>,
         caller: Caller,
+        password: &PasswordHash,
     ) -> Option<Result<String, AuthError>> {
         let exp = (self.now_ms() / 1000).saturating_add(self.config.token_ttl.as_secs());
-        let claims = Claims { username: caller.user, revision: caller.revision, exp: Some(exp) };
+        let (exp, credential) = (Some(exp), Some(password.fingerprint()));
+        let claims = Claims { username: caller.user, revision: caller.revision, exp, credential };
         let signer = Arc::clone(signer);
         self.offload(move || signer.sign(&claims).ok_or(AuthError::CannotSign)).await
     }
@@ -193,6 +212,19 @@ impl Authenticator {
         let work = move || (work(), running).0;
         Some(reading(&self.platform.disk, work).await)
     }
+}
+
+/// Returns the user of a signed token, unless its password may have changed since the login.
+fn holder(claims: Claims, state: &AuthState) -> Result<Caller, AuthError> {
+    let Claims { username, revision, credential, .. } = claims;
+    let current = state.policy.users.get(&username).and_then(User::fingerprint);
+    let revocation = match credential {
+        Some(credential) => (current != Some(&credential)).then_some(AuthError::InvalidToken),
+        // Without a fingerprint, any later change may have been one of the password.
+        None => (revision < state.policy.revision).then_some(AuthError::OldRevision),
+    };
+    let revocation = if planted!("signed_token_outlives_password") { None } else { revocation };
+    revocation.map_or(Ok(Caller { user: username, revision }), Err)
 }
 
 /// Returns `None` if the hash is malformed.

@@ -56,7 +56,8 @@ impl Jwt {
         (validation.validate_exp, validation.validate_aud) = (false, false);
         (validation.validate_nbf, validation.leeway) = (true, 0);
         let jwt = Jwt { method, private, public, validation };
-        let claims = Claims { username: "test".to_owned(), revision: 1, exp: Some(1) };
+        let claims =
+            Claims { username: "test".to_owned(), revision: 1, exp: Some(1), credential: None };
         match jwt.sign(&claims) {
             None if jwt.private.is_some() => Err(unusable("priv-key", "signing fails".to_owned())),
             Some(token) if jwt.verify(token.as_bytes()) != Some(claims) => {
@@ -120,6 +121,7 @@ impl TokenSigner for Jwt {
             None => None,
         };
         let username = claims.get("username")?.as_str()?.to_owned();
-        Some(Claims { username, revision: number(claims.get("revision")?)?, exp })
+        let credential = claims.get("credential").and_then(|it| it.as_str()).map(str::to_owned);
+        Some(Claims { username, revision: number(claims.get("revision")?)?, exp, credential })
     }
 }

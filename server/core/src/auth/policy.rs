@@ -4,8 +4,9 @@
 //! etcd `server/auth/store.go`, for the order of the checks and for which changes advance the revision.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, RwLock};
 
+use rpds::RedBlackTreeMapSync;
 use serde::{Deserialize, Serialize};
 
 use super::cached::Cached;
@@ -16,7 +17,10 @@ use crate::limits::POLICY_BYTES_MAX;
 /// The name of the administrator, and of the role that allows everything.
 pub const ROOT: &str = "root";
 
-/// The users and roles of a cluster.
+/// The most that a change adds to the encoded revision and lengths of a policy, in bytes.
+const LENGTHS_BYTES: usize = 16;
+
+/// The users and roles of a cluster. A clone shares them, so a change costs only what it touches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
     /// Whether requests need credentials.
@@ -24,11 +28,17 @@ pub struct Policy {
     /// The auth revision: 1 plus the number of changes, not counting `Enable`.
     pub revision: u64,
     /// The users by name.
-    pub users: BTreeMap<String, User>,
+    pub users: RedBlackTreeMapSync<String, User>,
     /// Each role's permissions, sorted by key.
-    pub roles: BTreeMap<String, Vec<Permission>>,
+    pub roles: RedBlackTreeMapSync<String, Vec<Permission>>,
     #[serde(skip)]
     digest: Cached<u32>,
+    /// The permissions of the users that have needed them.
+    #[serde(skip)]
+    grants: Cached<RwLock<BTreeMap<String, Arc<Grants>>>>,
+    /// At least the size of the encoding, if a change has made this policy.
+    #[serde(skip)]
+    bytes_max: Cached<usize>,
 }
 
 /// A user.
@@ -39,7 +49,7 @@ pub struct User {
     /// The names of the user's roles.
     pub roles: BTreeSet<String>,
     #[serde(skip)]
-    grants: Cached<Grants>,
+    fingerprint: Cached<Option<String>>,
     /// Distinguishes this user from a deleted one with the same name.
     #[serde(skip)]
     account: Generation,
@@ -68,8 +78,13 @@ pub(super) struct Grants {
 impl User {
     /// Creates a user.
     pub fn new(password: Option<PasswordHash>, roles: BTreeSet<String>) -> User {
-        let (grants, account, tokens) = Default::default();
-        User { password, roles, grants, account, tokens }
+        let (fingerprint, account, tokens) = Default::default();
+        User { password, roles, fingerprint, account, tokens }
+    }
+
+    /// Returns the password's [fingerprint](PasswordHash::fingerprint).
+    pub(super) fn fingerprint(&self) -> Option<&str> {
+        self.fingerprint.get(|| self.password.as_ref().map(PasswordHash::fingerprint)).as_deref()
     }
 
     /// Returns whether this user and the one with its name in an `earlier` policy are known to be the same. After a
@@ -77,24 +92,12 @@ impl User {
     pub(super) fn is_same(&self, earlier: &User) -> bool {
         self.account.is(&earlier.account) || self.password == earlier.password
     }
-
-    /// Returns the user's permissions under `policy`, which must be the policy that contains the user.
-    pub(super) fn grants(&self, policy: &Policy) -> &Grants {
-        self.grants.get(|| {
-            let ranges = |kind| {
-                let all = self.roles.iter().filter_map(|role| policy.roles.get(role)).flatten();
-                let allowed = all.filter(|it| it.kind == kind || it.kind == Permission::READ_WRITE);
-                allowed.map(|permission| &permission.range).collect()
-            };
-            Grants { read: ranges(Permission::READ), write: ranges(Permission::WRITE) }
-        })
-    }
 }
 
 impl Default for Policy {
     fn default() -> Policy {
-        let (users, roles) = (BTreeMap::new(), BTreeMap::new());
-        Policy { is_enabled: false, revision: 1, users, roles, digest: Cached::default() }
+        let (users, roles, digest, grants, bytes_max) = Default::default();
+        Policy { is_enabled: false, revision: 1, users, roles, digest, grants, bytes_max }
     }
 }
 
@@ -108,16 +111,39 @@ impl Policy {
         self.digest.checksum(self)
     }
 
+    /// Returns the permissions of `user`, who has this `name` in the policy.
+    pub(super) fn grants(&self, name: &str, user: &User) -> Arc<Grants> {
+        let known = self.grants.get(RwLock::default);
+        if let Some(grants) = known.read().expect("lock poisoned").get(name) {
+            return Arc::clone(grants);
+        }
+        let ranges = |kind| {
+            let all = user.roles.iter().filter_map(|role| self.roles.get(role)).flatten();
+            let allowed = all.filter(|it| it.kind == kind || it.kind == Permission::READ_WRITE);
+            allowed.map(|permission| &permission.range).collect()
+        };
+        let grants =
+            Arc::new(Grants { read: ranges(Permission::READ), write: ranges(Permission::WRITE) });
+        known.write().expect("lock poisoned").insert(name.to_owned(), Arc::clone(&grants));
+        grants
+    }
+
     /// Returns the policy after `change`. Fails with `NoSpace` if it would grow beyond [`POLICY_BYTES_MAX`].
     pub(super) fn changed(&self, change: &AuthChange) -> Result<Policy, Rejected> {
         let mut next = self.clone();
         let advances = next.apply(change).map_err(Rejected::Auth)?;
         next.revision = next.revision.saturating_add(u64::from(advances));
+        // A change adds no more than its own encoding, and a few lengths. Encode the policy only near its limit.
         let bytes = |policy| crate::encoding::behind(0, policy).len();
-        let next_bytes = bytes(&next);
-        if next_bytes > POLICY_BYTES_MAX && next_bytes > bytes(self) {
-            return Err(Rejected::NoSpace);
+        let added = crate::encoding::behind(0, change).len() + LENGTHS_BYTES;
+        let mut next_bytes = self.bytes_max.get(|| bytes(self)) + added;
+        if next_bytes > POLICY_BYTES_MAX {
+            next_bytes = bytes(&next);
+            if next_bytes > POLICY_BYTES_MAX && next_bytes > bytes(self) {
+                return Err(Rejected::NoSpace);
+            }
         }
+        next.bytes_max.get(|| next_bytes);
         Ok(next)
     }
 
@@ -126,17 +152,17 @@ impl Policy {
         match change {
             AuthChange::Enable => return self.enable().map(|()| false),
             AuthChange::Disable => {
-                self.users.values_mut().for_each(|user| user.tokens = Generation::default());
+                self.change_users(|_| true, |user| user.tokens = Generation::default());
                 return Ok(std::mem::take(&mut self.is_enabled));
             }
             AuthChange::AddUser { user, password } => {
                 require(!user.is_empty(), AuthError::UserEmpty)?;
                 require(!self.users.contains_key(user), AuthError::UserExists)?;
-                self.users.insert(user.clone(), User::new(password.clone(), BTreeSet::new()));
+                self.users.insert_mut(user.clone(), User::new(password.clone(), BTreeSet::new()));
             }
             AuthChange::DeleteUser { user } => {
                 self.keep_root(user == ROOT)?;
-                self.users.remove(user).ok_or(AuthError::UserNotFound)?;
+                require(self.users.remove_mut(user), AuthError::UserNotFound)?;
             }
             AuthChange::ChangePassword { user, password } => {
                 let user = self.user(user)?;
@@ -158,14 +184,15 @@ impl Policy {
             AuthChange::AddRole { role } => {
                 require(!role.is_empty(), AuthError::RoleEmpty)?;
                 require(!self.roles.contains_key(role), AuthError::RoleExists)?;
-                self.roles.insert(role.clone(), Vec::new());
+                self.roles.insert_mut(role.clone(), Vec::new());
             }
             AuthChange::DeleteRole { role } => {
                 self.keep_root(role == ROOT)?;
-                self.roles.remove(role).ok_or(AuthError::RoleNotFound)?;
-                for user in self.users.values_mut() {
-                    user.roles.remove(role);
-                }
+                require(self.roles.remove_mut(role), AuthError::RoleNotFound)?;
+                self.change_users(
+                    |it| it.roles.contains(role),
+                    |it| it.roles.retain(|it| it != role),
+                );
             }
             AuthChange::GrantPermission { role, permission } => self.grant(role, permission)?,
             AuthChange::RevokePermission { role, range } => {
@@ -176,6 +203,12 @@ impl Policy {
             }
         }
         Ok(true)
+    }
+
+    fn change_users(&mut self, is_affected: impl Fn(&User) -> bool, change: impl Fn(&mut User)) {
+        for (name, _) in self.users.clone().iter().filter(|(_, user)| is_affected(user)) {
+            change(self.users.get_mut(name).expect("the user is in the map"));
+        }
     }
 
     fn enable(&mut self) -> Result<(), AuthError> {

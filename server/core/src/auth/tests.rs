@@ -125,7 +125,12 @@ mod signed {
 
     #[test]
     fn each_method_signs_with_its_private_key_and_verifies_with_its_public_key() {
-        let claims = Claims { username: "u".to_owned(), revision: 3, exp: Some(9) };
+        let claims = Claims {
+            username: "u".to_owned(),
+            revision: 3,
+            exp: Some(9),
+            credential: Some("f".to_owned()),
+        };
         let kinds = [
             (&PKCS_RSA_SHA256, "RS256 RS384 RS512 PS256 PS384 PS512"),
             (&PKCS_ECDSA_P256_SHA256, "ES256"),

@@ -99,12 +99,6 @@ impl Command {
         }
     }
 
-    /// Returns whether an already verified command changes the auth policy, without decoding its body.
-    pub(crate) fn is_auth(image: &[u8]) -> bool {
-        let parts = postcard::take_from_bytes::<Header>(image.get(PREFIX..).unwrap_or_default());
-        parts.is_ok_and(|(_, body)| body.first() == Some(&AUTH))
-    }
-
     /// Returns whether an encoded command is a client's write, without decoding its body.
     pub(crate) fn is_client_write(image: &[u8]) -> bool {
         let parts = postcard::take_from_bytes::<Header>(image.get(PREFIX..).unwrap_or_default());

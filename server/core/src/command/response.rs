@@ -82,6 +82,8 @@ pub enum ResponseOp {
 /// The result of applying one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Applied {
+    /// The command took effect, but its response would have been too large.
+    TooLarge,
     /// A Put response.
     Put(PutResponse),
     /// A `DeleteRange` response.

@@ -26,9 +26,16 @@ impl Event {
     /// Returns whether the writer skipped reading `prev_kv` from disk because no watcher
     /// [requested](super::Store::want_previous) it. Valid only for events that come directly from the writer.
     pub fn lacks_previous(&self) -> bool {
-        self.kv.version > 1 && self.prev_kv.is_none()
+        self.kv.version != 1 && self.prev_kv.is_none()
+    }
+
+    /// Returns the memory that the event takes, in bytes, if it shares nothing.
+    pub(crate) fn held_bytes(&self) -> usize {
+        let bytes = |kv: &KeyValue| kv.key.len() + kv.value.len();
+        size_of::<Event>() + bytes(&self.kv) + self.prev_kv.as_ref().map_or(0, bytes)
     }
 }
 
-/// A revision and its events, in the order they happened. The list is never empty.
+/// A revision and its events, in the order they happened. The writer leaves the list empty if it would be too
+/// large.
 pub type Changes = (i64, Vec<Event>);

@@ -9,7 +9,7 @@ use super::record::{Record, Revision};
 use super::scan_check::GapCheck;
 use super::{ApplyResult, Store, StoreError};
 use crate::command::{KeyValue, Rejected};
-use crate::limits::SCAN_BYTES_MAX;
+use crate::limits::{RESPONSE_BYTES_MAX, SCAN_BYTES_MAX};
 
 /// The result of one history scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -18,12 +18,19 @@ pub struct History {
     pub changes: Vec<Changes>,
     /// The revision to resume from. All earlier revisions have been scanned.
     pub next: i64,
+    /// Whether the scan found nothing because the events of revision `next` exceed [`RESPONSE_BYTES_MAX`].
+    pub is_blocked: bool,
 }
 
 /// The watchers served by a history scan. They filter its events and limit its size.
 pub trait HistorySink {
     /// Offers a change with `bytes` of key and value. Returns whether any watcher accepts it.
     fn take(&mut self, revision: i64, key: &[u8], bytes: usize) -> bool;
+
+    /// Returns whether a watcher of `key` wants `prev_kv`.
+    fn wants_previous(&self, _key: &[u8]) -> bool {
+        true
+    }
 
     /// Returns whether every watcher's buffer is full.
     fn are_full(&self) -> bool;
@@ -91,13 +98,15 @@ impl View<'_> {
             }
             let is_enough = seen >= scan_max || gathered.is_full() || readers.are_full();
             if is_enough && gathered.starts(main) {
-                return Ok(gathered.until(main));
+                return gathered.until(self, main);
             }
             let record = self.record(entry)?;
             readers.take(main, key, key.len() + record.value.len());
-            gathered.add(main, self.event(entry.revision, record)?);
+            if !gathered.add(self, main, record, readers.wants_previous(key)) {
+                return gathered.until(self, main);
+            }
         }
-        Ok(gathered.until(from.max(upto + 1)))
+        gathered.until(self, from.max(upto + 1))
     }
 
     fn events(
@@ -109,7 +118,7 @@ impl View<'_> {
     ) -> Result<History, StoreError> {
         let mut gathered = EventBuffer::default();
         if upto < from {
-            return Ok(gathered.until(from));
+            return gathered.until(self, from);
         }
         let first = Revision { main: from, sub: 0 };
         let last = Revision { main: upto, sub: u32::MAX };
@@ -131,15 +140,18 @@ impl View<'_> {
             if readers.take(revision.main, &record.key, bytes)
                 && self.index.holds(&record.key, revision)
             {
-                gathered.add(revision.main, self.event(revision, record)?);
+                let wants_previous = readers.wants_previous(&record.key);
+                if !gathered.add(self, revision.main, record, wants_previous) {
+                    next = Some(revision.main);
+                }
             }
-            Ok(true)
+            Ok(next.is_none())
         })?;
         if let Some(next) = next {
-            return Ok(gathered.until(next));
+            return gathered.until(self, next);
         }
         unbroken.end(upto)?;
-        Ok(gathered.until(upto + 1))
+        gathered.until(self, upto + 1)
     }
 
     /// Returns the `prev_kv` of the event at revision `main` that gave `key` this `version`.
@@ -153,23 +165,24 @@ impl View<'_> {
         version: i64,
         main: i64,
     ) -> Result<Option<KeyValue>, StoreError> {
-        // The index may still hold compacted changes, which must not be returned.
-        let has_none = version == 1 || main <= self.state.compact_revision;
-        let before: Option<IndexEntry> = if has_none { None } else { self.index.before(key, main) };
-        before.map(|entry| self.kv(&entry)).transpose()
+        self.entry_before(key, version, main).map(|entry| self.kv(&entry)).transpose()
     }
 
-    fn event(&self, revision: Revision, record: Record) -> Result<Event, StoreError> {
-        let prev_kv = self.kv_before(&record.key, record.version, revision.main)?;
-        let kind = if record.is_tombstone() { EventKind::Delete } else { EventKind::Put };
-        Ok(Event { kind, kv: record.into_kv(revision.main), prev_kv })
+    fn entry_before(&self, key: &[u8], version: i64, main: i64) -> Option<IndexEntry> {
+        // The index may still hold compacted changes, which must not be returned.
+        let has_none = version == 1 || main <= self.state.compact_revision;
+        if has_none { None } else { self.index.before(key, main) }
     }
 }
 
+/// The events of a scan. Their previous values are read last, once it is known that they fit in memory.
 #[derive(Default)]
 struct EventBuffer {
-    changes: Vec<Changes>,
+    changes: Vec<(i64, Vec<(Event, Option<IndexEntry>)>)>,
     bytes: usize,
+    /// The part of `bytes` that belongs to the last revision.
+    last_bytes: usize,
+    has_dropped: bool,
 }
 
 impl EventBuffer {
@@ -183,16 +196,38 @@ impl EventBuffer {
         is_full
     }
 
-    fn add(&mut self, revision: i64, event: Event) {
-        self.bytes += event.kv.value.len();
-        if self.starts(revision) {
-            self.changes.push((revision, Vec::new()));
+    /// Adds the event of a record. Returns `false`, and drops the whole revision, if that is too large for a response.
+    fn add(&mut self, view: &View<'_>, main: i64, record: Record, wants_previous: bool) -> bool {
+        if self.starts(main) {
+            self.changes.push((main, Vec::new()));
+            self.last_bytes = 0;
         }
+        let before = wants_previous.then(|| view.entry_before(&record.key, record.version, main));
+        let kind = if record.is_tombstone() { EventKind::Delete } else { EventKind::Put };
+        let (event, before) =
+            (Event { kind, kv: record.into_kv(main), prev_kv: None }, before.flatten());
+        let bytes = event.held_bytes() + before.map_or(0, |entry| entry.bytes as usize);
+        (self.bytes, self.last_bytes) = (self.bytes + bytes, self.last_bytes + bytes);
         let (_, events) = self.changes.last_mut().expect("the list has an entry for this revision");
-        events.push(event);
+        events.push((event, before));
+        self.has_dropped = self.last_bytes > RESPONSE_BYTES_MAX;
+        if self.has_dropped {
+            self.changes.pop();
+        }
+        !self.has_dropped
     }
 
-    fn until(self, next: i64) -> History {
-        History { changes: self.changes, next }
+    fn until(self, view: &View<'_>, next: i64) -> Result<History, StoreError> {
+        let complete = |(event, before): (Event, Option<IndexEntry>)| {
+            Ok(Event { prev_kv: before.map(|entry| view.kv(&entry)).transpose()?, ..event })
+        };
+        let mut changes = Vec::with_capacity(self.changes.len());
+        for (revision, events) in self.changes {
+            changes.push((
+                revision,
+                events.into_iter().map(complete).collect::<Result<_, StoreError>>()?,
+            ));
+        }
+        Ok(History { is_blocked: self.has_dropped && changes.is_empty(), changes, next })
     }
 }

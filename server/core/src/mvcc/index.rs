@@ -76,6 +76,21 @@ impl Index {
         single.into_iter().chain(walked.filter_map(move |changes| changes.alive_at(revision)))
     }
 
+    /// Like [`Index::range`], but also returns the keys.
+    pub(crate) fn range_with_keys<'a>(
+        &'a self,
+        range: &'a KeyRange,
+        revision: i64,
+    ) -> impl Iterator<Item = (&'a [u8], IndexEntry)> + 'a {
+        let single = range.is_single().then(|| self.get(&range.key, revision)).flatten();
+        let mut walk = (!range.is_single() && !range.is_empty())
+            .then(|| self.keys.walk(&range.key, range.end()));
+        let walked = std::iter::from_fn(move || walk.as_mut()?.next_with_key());
+        let alive =
+            walked.filter_map(move |(key, changes)| Some((key, changes.alive_at(revision)?)));
+        single.map(|entry| (&range.key[..], entry)).into_iter().chain(alive)
+    }
+
     /// Counts the keys in `range` that exist at `revision`.
     pub(crate) fn count(&self, range: &KeyRange, revision: i64) -> u64 {
         if range.is_single() {

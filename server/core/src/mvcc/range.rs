@@ -77,32 +77,74 @@ impl View<'_> {
             response.count = response.count.min(visited as i64);
         }
         if let Some((SortTarget::Value, order)) = request.sort {
-            let mut kvs = self.kvs(&entries)?;
-            kvs.sort_by(|a, b| ordered(order, a.value.cmp(&b.value)));
-            response.more = cut(&mut kvs, limit);
-            response.kvs = kvs;
+            let best = limit.map_or(usize::MAX, |limit| limit.saturating_add(1));
+            response.kvs = self.sorted_by_value(&entries, order, best)?;
+            response.more = cut(&mut response.kvs, limit);
         } else {
             sort(&mut entries, request.sort);
             response.more = cut(&mut entries, limit);
+            if request.keys_only && !request.range.is_single() {
+                response.kvs = self.keys_of(&entries)?;
+                return Ok(Ok(response));
+            }
             response.kvs = self.kvs(&entries)?;
         }
         if request.range.is_single() {
             self.keep(&entries, &response.kvs);
         }
         if request.keys_only {
-            response.kvs.iter_mut().for_each(|kv| kv.value = Bytes::new());
+            response.kvs.iter_mut().for_each(|kv| *kv = without_value(kv));
         }
         Ok(Ok(response))
     }
 
-    /// Returns the bytes of records that a range would read. For a sorted range this is an upper bound.
+    /// Returns the `best` first key-value pairs by value, without holding the others.
+    fn sorted_by_value(
+        &self,
+        entries: &[IndexEntry],
+        order: SortOrder,
+        best: usize,
+    ) -> Result<Vec<KeyValue>, StoreError> {
+        let mut kvs = Vec::new();
+        for step in steps(entries) {
+            // The pairs of a step share one buffer, which any survivor would keep.
+            let detached = |kv: &KeyValue| KeyValue { value: copy(&kv.value), ..without_value(kv) };
+            kvs.extend(self.kvs(step)?.iter().map(detached));
+            if kvs.len() > best {
+                kvs.sort_by(|a, b| ordered(order, a.value.cmp(&b.value)));
+                kvs.truncate(best);
+            }
+        }
+        kvs.sort_by(|a, b| ordered(order, a.value.cmp(&b.value)));
+        Ok(kvs)
+    }
+
+    /// Returns the key-value pairs of `entries` without their values. Only a record has the key's lease.
+    fn keys_of(&self, entries: &[IndexEntry]) -> Result<Vec<KeyValue>, StoreError> {
+        let mut kvs = Vec::with_capacity(entries.len());
+        for step in steps(entries) {
+            kvs.extend(self.kvs(step)?.iter().map(without_value));
+        }
+        Ok(kvs)
+    }
+
+    /// Returns an upper bound on the memory that a range's response takes, in bytes.
     pub(crate) fn weigh(&self, request: &RangeRequest) -> u64 {
         if request.count_only {
             return 0;
         }
-        let found = self.index.range(&request.range, self.read_revision(request));
-        let wanted = found.filter(|entry| within_bounds(request, entry)).take(wanted(request));
-        wanted.map(|entry| u64::from(entry.bytes)).sum()
+        let has_values = !request.keys_only || matches!(request.sort, Some((SortTarget::Value, _)));
+        let found = self.index.range_with_keys(&request.range, self.read_revision(request));
+        let wanted = found.filter(|(_, entry)| within_bounds(request, entry)).take(wanted(request));
+        let (mut total, mut largest) = (0, 0);
+        for (key, entry) in wanted {
+            let bytes = PAIR_BYTES + if has_values { entry.bytes.into() } else { key.len() as u64 };
+            (total, largest) = (total + bytes, bytes.max(largest));
+        }
+        match u64::try_from(request.limit) {
+            Ok(limit @ 1..) => total.min(largest.saturating_mul(limit + 1)),
+            _ => total,
+        }
     }
 
     /// Returns the revision at which `request` reads.
@@ -175,6 +217,32 @@ impl View<'_> {
     pub(crate) fn current(&self, key: &[u8]) -> Option<IndexEntry> {
         self.index.get(key, self.revision)
     }
+}
+
+/// The memory that a key-value pair takes in a response, beside its key and its value.
+pub(super) const PAIR_BYTES: u64 = size_of::<KeyValue>() as u64;
+
+/// The bytes of records that a range reads at a time, if it keeps only a part of them.
+const STEP_BYTES: usize = 256 << 10;
+
+/// Splits `entries` into runs of about [`STEP_BYTES`].
+fn steps(entries: &[IndexEntry]) -> impl Iterator<Item = &[IndexEntry]> {
+    let step_bytes = crate::threshold!(STEP_BYTES, 64);
+    let step_bytes = if planted!("range_reads_all_values") { usize::MAX } else { step_bytes };
+    let mut bytes = 0;
+    entries.split_inclusive(move |entry| {
+        bytes += entry.bytes as usize;
+        bytes >= step_bytes && std::mem::take(&mut bytes) > 0
+    })
+}
+
+fn copy(bytes: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(bytes)
+}
+
+/// Returns a pair that shares no buffer with the value of `kv`.
+fn without_value(kv: &KeyValue) -> KeyValue {
+    KeyValue { key: copy(&kv.key), value: Bytes::new(), ..*kv }
 }
 
 fn satisfies(result: CompareResult, order: Ordering) -> bool {

@@ -48,6 +48,15 @@ pub fn owner(file: &Arc<dyn StateFile>, limits: StoreLimits) -> Option<Identity>
     Some(head.identity)
 }
 
+/// Opens an intact state file so that all changes to the store stay in memory.
+pub fn open_detached(
+    file: &Arc<dyn StateFile>,
+    identity: Identity,
+    limits: StoreLimits,
+) -> Result<Store, StoreError> {
+    Store::open(overlay(file)?, identity, limits)
+}
+
 /// Returns an empty in-memory store.
 pub fn empty(identity: Identity, limits: StoreLimits) -> Result<Store, StoreError> {
     Store::open(Box::new(Overlay::default()), identity, in_segments(limits))
@@ -101,7 +110,7 @@ fn open_intact(
     identity: Identity,
     limits: StoreLimits,
 ) -> Result<Store, StoreError> {
-    let store = Store::open(overlay(file)?, identity, limits)?;
+    let store = open_detached(file, identity, limits)?;
     let (whole, mut walk) = (store.whole()?, ScanCursor::default());
     while !whole.changes(&mut walk, crate::threshold!(STEP_BYTES, 512))?.is_empty() {}
     drop(whole);

@@ -99,8 +99,8 @@ impl Store {
         self.limits
     }
 
-    /// Sets whether put events must include `prev_kv` even if that needs a disk read; initially true. If false,
-    /// overwriting an uncached key does not wait for the disk.
+    /// Sets whether events must include `prev_kv` even if that needs a disk read; initially true. If false,
+    /// overwriting or deleting an uncached key does not wait for the disk.
     pub fn want_previous(&self, is_wanted: bool) {
         self.wants_previous.store(is_wanted, Ordering::Relaxed);
     }
@@ -214,12 +214,12 @@ impl Store {
         self.shown.fact(|facts| facts.keys)
     }
 
-    /// Returns the bytes of records that a range would read. For a sorted range this is an upper bound.
+    /// Returns an upper bound on the memory that a range's response takes, in bytes.
     pub fn weigh(&self, request: &RangeRequest) -> Result<u64, StoreError> {
         Ok(self.readable()?.view().weigh(request))
     }
 
-    /// Returns the bytes of records that a transaction's ranges would read, in the costlier branch.
+    /// Returns an upper bound on the memory that a transaction's response takes, in the costlier branch.
     pub fn weigh_txn(&self, request: &TxnRequest) -> Result<u64, StoreError> {
         Ok(self.readable()?.view().weigh_txn(request))
     }

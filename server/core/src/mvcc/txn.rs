@@ -4,11 +4,11 @@
 //! etcd `txn/txn.go`. All comparisons, including nested ones, and all validation use the state before the first
 //! operation. An operation sees the changes of earlier operations in the same transaction.
 
-use super::range::View;
+use super::range::{PAIR_BYTES, View};
 use super::write::check_lease;
 use super::{ApplyResult, StoreError, Writer};
 use crate::command::{
-    RangeRequest, RangeResponse, Rejected, RequestOp, ResponseOp, TxnRequest, TxnResponse,
+    KeyRange, RangeRequest, RangeResponse, Rejected, RequestOp, ResponseOp, TxnRequest, TxnResponse,
 };
 use crate::planted;
 
@@ -25,6 +25,16 @@ impl TxnRequest {
             RequestOp::Range(_) => true,
             RequestOp::Put(_) | RequestOp::DeleteRange(_) => false,
             RequestOp::Txn(inside) => inside.is_read_only(),
+        })
+    }
+
+    /// Returns whether the response may contain more than one key for some operation.
+    pub fn reads_ranges(&self) -> bool {
+        self.success.iter().chain(&self.failure).any(|op| match op {
+            RequestOp::Range(read) => !read.range.is_single(),
+            RequestOp::DeleteRange(delete) => delete.prev_kv && !delete.range.is_single(),
+            RequestOp::Put(_) => false,
+            RequestOp::Txn(inside) => inside.reads_ranges(),
         })
     }
 
@@ -80,16 +90,28 @@ impl View<'_> {
         }
     }
 
-    /// Returns the bytes of records that a transaction's ranges would read, in the costlier branch.
+    /// Returns an upper bound on the memory that a transaction's response takes, in the costlier branch.
     pub(crate) fn weigh_txn(&self, request: &TxnRequest) -> u64 {
         let weigh = |op: &RequestOp| match op {
             RequestOp::Range(range) => self.weigh(range),
             RequestOp::Txn(inside) => self.weigh_txn(inside),
+            RequestOp::Put(put) if put.prev_kv => {
+                self.current(&put.key).map_or(0, |entry| PAIR_BYTES + u64::from(entry.bytes))
+            }
+            RequestOp::DeleteRange(delete) if delete.prev_kv => self.weigh_all(&delete.range),
             RequestOp::Put(_) | RequestOp::DeleteRange(_) => 0,
         };
         let [success, failure]: [u64; 2] =
             [&request.success, &request.failure].map(|ops| ops.iter().map(weigh).sum());
         success.max(failure)
+    }
+
+    /// Returns the memory that the current key-value pairs of `range` take.
+    pub(crate) fn weigh_all(&self, range: &KeyRange) -> u64 {
+        self.index
+            .range(range, self.revision)
+            .map(|entry| PAIR_BYTES + u64::from(entry.bytes))
+            .sum()
     }
 
     /// Runs a read-only transaction.
@@ -160,7 +182,10 @@ impl Writer<'_> {
         let mut responses = Vec::new();
         for op in request.branch(decision) {
             responses.push(match op {
-                RequestOp::Range(range) => ResponseOp::Range(self.view().checked_range(range)?),
+                RequestOp::Range(range) if self.may_respond(|view| view.weigh(range)) => {
+                    ResponseOp::Range(self.view().checked_range(range)?)
+                }
+                RequestOp::Range(_) => ResponseOp::Range(RangeResponse::default()),
                 RequestOp::Put(put) => ResponseOp::Put(self.put(put)?),
                 RequestOp::DeleteRange(delete) => {
                     ResponseOp::DeleteRange(self.delete_range(delete)?)

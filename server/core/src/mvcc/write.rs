@@ -8,7 +8,7 @@ use bytes::Bytes;
 use super::event::{Changes, Event, EventKind};
 use super::index::IndexEntry;
 use super::memory::Memory;
-use super::range::View;
+use super::range::{PAIR_BYTES, View};
 use super::record::{Record, Revision};
 use super::{Cluster, Lease, Store, StoreError};
 use crate::auth::AuthState;
@@ -17,9 +17,13 @@ use crate::command::{
     LeaseVersion, Login, MemberChange, ProposalId, PutRequest, PutResponse, Rejected, Rejoin,
 };
 use crate::consensus::types::Membership;
+use crate::limits::{EVENTS_BYTES_MAX, RESPONSE_BYTES_MAX};
 use crate::mvcc::AppliedMark;
 use crate::probe::StorageEvent;
 use crate::{planted, probe};
+
+/// The number of keys that a delete takes from the index at a time.
+const DELETE_STEP_KEYS: usize = if cfg!(any(test, madsim)) { 3 } else { 1024 };
 
 /// Exclusive write access to the store while one batch of entries is applied.
 ///
@@ -30,12 +34,30 @@ pub(crate) struct Writer<'m> {
     member: u64,
     /// The number of changes that the first step of a compaction prunes from the index.
     pub(super) compaction_step: usize,
-    /// Whether put events must include `prev_kv` even if that needs a disk read.
+    /// Whether events must include `prev_kv` even if that needs a disk read.
     wants_previous: bool,
     /// Whether this member proposed the current command. Used only by planted bug R12.
     pub is_own: bool,
-    /// The events of the current request.
+    request: Request,
+    /// The memory that the batch's records, events and responses take so far, in bytes.
+    pub held_bytes: usize,
+}
+
+/// What the current request has done so far.
+#[derive(Default)]
+struct Request {
+    /// The events, unless they have outgrown [`EVENTS_BYTES_MAX`].
     events: Vec<Event>,
+    event_bytes: usize,
+    changes: u32,
+    /// The bytes that its response may still take. `None` if no caller waits here, or the response has outgrown them.
+    response_bytes: Option<u64>,
+}
+
+impl Request {
+    fn keeps_events(&self) -> bool {
+        self.event_bytes <= crate::threshold!(EVENTS_BYTES_MAX, 1024)
+    }
 }
 
 impl Writer<'_> {
@@ -48,7 +70,8 @@ impl Writer<'_> {
             compaction_step,
             wants_previous,
             is_own: false,
-            events: Vec::new(),
+            request: Request::default(),
+            held_bytes: 0,
         }
     }
 
@@ -183,7 +206,7 @@ impl Writer<'_> {
             let entry = self.view().current(&key);
             let missing =
                 || StoreError::Corrupt(format!("a key attached to lease {id:x} is missing"));
-            self.delete(entry.ok_or_else(missing)?)?;
+            self.delete(&key, entry.ok_or_else(missing)?, false)?;
         }
         self.change_lease(id, None);
         Ok(())
@@ -213,13 +236,32 @@ impl Writer<'_> {
 
     /// Returns the revision visible to the current request: the next one, once the request has changed something.
     fn seen_revision(&self) -> i64 {
-        self.memory.state.revision + i64::from(!self.events.is_empty())
+        self.memory.state.revision + i64::from(self.request.changes > 0)
+    }
+
+    /// Begins a request. Its response has keys and values only if it `has_caller`.
+    pub(crate) fn begin_request(&mut self, has_caller: bool) {
+        self.request.response_bytes = has_caller.then_some(RESPONSE_BYTES_MAX as u64);
+    }
+
+    /// Returns whether the current request's response is complete so far.
+    pub(crate) fn is_responding(&self) -> bool {
+        self.request.response_bytes.is_some()
+    }
+
+    /// Returns whether to add a part to the response. `weigh` gives its size, before anything is read.
+    pub(super) fn may_respond(&mut self, weigh: impl FnOnce(&View<'_>) -> u64) -> bool {
+        let Some(left) = self.request.response_bytes else { return false };
+        let bytes = weigh(&self.view());
+        self.request.response_bytes = left.checked_sub(bytes);
+        self.held_bytes += bytes.min(left) as usize;
+        self.is_responding()
     }
 
     /// Ends the request and returns its changes, if there are any.
     pub(crate) fn end_request(&mut self) -> Option<Changes> {
-        let events = std::mem::take(&mut self.events);
-        if events.is_empty() {
+        let Request { events, changes, .. } = std::mem::take(&mut self.request);
+        if changes == 0 {
             return None;
         }
         self.memory.state.revision += 1;
@@ -239,8 +281,11 @@ impl Writer<'_> {
     pub(crate) fn put(&mut self, request: &PutRequest) -> Result<PutResponse, StoreError> {
         let main = self.memory.state.revision + 1;
         let before = self.view().current(&request.key);
-        let is_needed = self.wants_previous || request.needs_previous();
-        let read = before.filter(|entry| is_needed || self.view().is_in_memory(entry));
+        let is_returned = before.is_some_and(|entry| {
+            request.prev_kv && self.may_respond(|_| PAIR_BYTES + u64::from(entry.bytes))
+        });
+        let is_needed = is_returned || request.ignore_value || request.ignore_lease;
+        let read = before.filter(|entry| is_needed || self.is_wanted_by_event(entry));
         if read != before {
             probe!("put does not read the previous value");
         }
@@ -270,7 +315,7 @@ impl Writer<'_> {
             _ => prev_kv.clone(),
         };
         self.add(&put, EventKind::Put, told);
-        Ok(PutResponse { revision: main, prev_kv: prev_kv.filter(|_| request.prev_kv) })
+        Ok(PutResponse { revision: main, prev_kv: prev_kv.filter(|_| is_returned) })
     }
 
     /// Deletes the keys of a range.
@@ -279,40 +324,55 @@ impl Writer<'_> {
         request: &DeleteRangeRequest,
     ) -> Result<DeleteRangeResponse, StoreError> {
         let seen = self.seen_revision();
-        let found: Vec<IndexEntry> = self.memory.index.range(&request.range, seen).collect();
-        let mut response =
-            DeleteRangeResponse { deleted: found.len() as i64, ..Default::default() };
-        for entry in found {
-            let prev_kv = self.delete(entry)?;
-            if request.prev_kv {
-                response.prev_kvs.push(prev_kv);
+        let is_returned =
+            request.prev_kv && self.may_respond(|view| view.weigh_all(&request.range));
+        let (mut response, mut rest) = (DeleteRangeResponse::default(), request.range.clone());
+        loop {
+            let found = self.memory.index.range_with_keys(&rest, seen).take(DELETE_STEP_KEYS);
+            let found: Vec<_> = found.map(|(key, entry)| (key.to_vec(), entry)).collect();
+            response.deleted += found.len() as i64;
+            for (key, entry) in &found {
+                response.prev_kvs.extend(self.delete(key, *entry, is_returned)?);
             }
+            let Some((last, _)) = found.get(DELETE_STEP_KEYS - 1) else { break };
+            rest.key = [last, &b"\0"[..]].concat().into();
         }
         response.revision = self.seen_revision();
         Ok(response)
     }
 
-    /// Deletes an existing key and returns its previous key-value pair.
-    fn delete(&mut self, entry: IndexEntry) -> Result<KeyValue, StoreError> {
+    /// Returns whether an event should get the record of `entry` as its `prev_kv`.
+    fn is_wanted_by_event(&self, entry: &IndexEntry) -> bool {
+        self.request.keeps_events() && (self.wants_previous || self.view().is_in_memory(entry))
+    }
+
+    /// Deletes an existing key, and returns its previous key-value pair if that `is_returned`.
+    fn delete(
+        &mut self,
+        key: &[u8],
+        entry: IndexEntry,
+        is_returned: bool,
+    ) -> Result<Option<KeyValue>, StoreError> {
         let main = self.memory.state.revision + 1;
-        let prev_kv = self.view().kv(&entry)?;
-        let key = &prev_kv.key;
+        let is_read = is_returned || self.is_wanted_by_event(&entry);
+        let is_read = if planted!("delete_reads_all_values") { true } else { is_read };
+        let prev_kv = is_read.then(|| self.view().kv(&entry)).transpose()?;
         let is_changed_twice = entry.revision.main == main;
         // Planted bug: the event's `prev_kv` is the value from earlier in the same transaction.
         let is_changed_twice =
             if planted!("prev_kv_from_inside_txn") { false } else { is_changed_twice };
-        let told = if is_changed_twice {
+        let told = if is_changed_twice && is_read {
             self.view().kv_before(key, 0, main)?
         } else {
-            Some(prev_kv.clone())
+            prev_kv.clone()
         };
-        self.add(&Record::tombstone(&key[..]), EventKind::Delete, told);
-        Ok(prev_kv)
+        self.add(&Record::tombstone(key), EventKind::Delete, told);
+        Ok(prev_kv.filter(|_| is_returned))
     }
 
     fn add(&mut self, added: &Record<&[u8]>, kind: EventKind, prev_kv: Option<KeyValue>) {
-        let sub = u32::try_from(self.events.len()).expect("a request has fewer changes than 2^32");
-        let revision = Revision { main: self.memory.state.revision + 1, sub };
+        let revision = Revision { main: self.memory.state.revision + 1, sub: self.request.changes };
+        self.request.changes = revision.sub.checked_add(1).expect("fewer changes than 2^32");
         // The write buffer, the cache and the event share one allocation.
         let sealed = Bytes::from(added.seal(revision));
         let added = Record::of_new(&sealed);
@@ -321,11 +381,18 @@ impl Writer<'_> {
         self.memory.index.add(&added.key, IndexEntry::of(&added.outline(revision, &sealed)));
         self.memory.records.add(revision, sealed);
         self.memory.values.keep(revision, added);
-        if self.events.is_empty() {
-            // Most requests have one event, and the watch hub retains this vector, so avoid spare capacity.
-            self.events.reserve_exact(1);
+        self.held_bytes += event.held_bytes();
+        self.request.event_bytes += event.held_bytes();
+        if !self.request.keeps_events() {
+            crate::at_limit!("EVENTS_BYTES_MAX", true);
+            self.request.events = Vec::new();
+            return;
         }
-        self.events.push(event);
+        if self.request.events.is_empty() {
+            // Most requests have one event, and the watch hub retains this vector, so avoid spare capacity.
+            self.request.events.reserve_exact(1);
+        }
+        self.request.events.push(event);
     }
 
     /// Selects a different subset of keys on each member, to make apply nondeterministic (planted bug C14).

@@ -1,5 +1,6 @@
 //! The API services' interface to the node: proposals, `ReadIndex`, and access to the store and the Raft status.
 
+mod freshness;
 mod lease_time;
 mod members;
 mod policy;
@@ -27,8 +28,8 @@ use crate::peer::{ByteBudget, Traffic};
 use crate::platform::{Platform, timeout};
 use crate::probe;
 use crate::watch::Hub;
+pub use freshness::Freshness;
 pub use members::Member;
-pub use policy::PolicyAge;
 pub use shared::Shared;
 
 // Former paths, kept for compatibility.
@@ -141,9 +142,10 @@ impl Handle {
     /// Waits until this member has applied everything committed before the call.
     pub async fn read_index(&self) -> Result<(), NodeError> {
         let (reply, answer) = oneshot::channel();
+        let began = self.0.platform.clock.now();
         let read = self.ask(Event::Read { reply }, answer).await.and_then(|read| read);
         read.inspect_err(|error| self.0.metrics.read_failed(*error))?;
-        self.0.policy_age.confirm();
+        self.0.freshness.confirm(began);
         crate::window!("window after read index");
         Ok(())
     }

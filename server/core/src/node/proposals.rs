@@ -161,7 +161,9 @@ impl Proposals {
     /// Completes proposal `id` with the result of applying it.
     pub fn answer(&mut self, id: ProposalId, answer: Result<Applied, Rejected>) {
         if let Some(waiting) = self.remove(id.sequence) {
-            let _ = waiting.reply.send(Ok(answer));
+            // No other error tells a client that its write may have taken effect.
+            let is_lost = matches!(answer, Ok(Applied::TooLarge));
+            let _ = waiting.reply.send(if is_lost { Err(NodeError::Timeout) } else { Ok(answer) });
         }
     }
 

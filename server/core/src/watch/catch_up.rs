@@ -5,12 +5,12 @@
 
 use super::hub::Hub;
 use super::message::WatchBody;
-use super::shared::{SharedChanges, SharedEvent, held_bytes};
+use super::shared::{SharedChanges, SharedEvent};
 use super::synced::WatcherKey;
 use super::watcher::Watcher;
 use crate::command::KeyRange;
 use crate::limits::WatchLimits;
-use crate::mvcc::{History, HistorySink, Store, StoreError};
+use crate::mvcc::{Event, History, HistorySink, Store, StoreError};
 use crate::{planted, probe};
 
 /// The byte limit for one batch of store reads is the limit for all outboxes together, divided by this number.
@@ -33,6 +33,7 @@ struct LaggingWatcher {
     /// The watcher's serial number, to detect that its watch id was reused.
     number: u64,
     range: KeyRange,
+    wants_previous: bool,
     next: i64,
     /// Bytes of events that its stream can accept.
     free_bytes: usize,
@@ -80,6 +81,11 @@ impl HistorySink for ScanGroup<'_> {
         is_taken
     }
 
+    fn wants_previous(&self, key: &[u8]) -> bool {
+        let active = &self.watchers[..self.free_bytes.len()];
+        active.iter().any(|behind| behind.wants_previous && behind.range.contains(key))
+    }
+
     fn are_full(&self) -> bool {
         if planted!("watch_reads_ignore_capacity") {
             return false;
@@ -122,14 +128,20 @@ impl PendingReads {
             && let Some(first) = ranges.first()
         {
             let from = first.next;
-            let readers = &mut ScanGroup::new(&ranges);
-            let Ok(history) = store.events(readers, from, upto, scan_changes)? else {
+            let scan = |group| store.events(&mut ScanGroup::new(group), from, upto, scan_changes);
+            let (mut scanned, mut group) = (scan(&ranges)?, ranges.len());
+            if group > 1 && scanned.as_ref().is_ok_and(|history| history.is_blocked) {
+                // The revision may be too large only for some of them.
+                (scanned, group) = (scan(&ranges[..1])?, 1);
+            }
+            let Ok(history) = scanned else {
                 probe!("compaction overtook a scan for watchers");
                 ranges.remove(0);
                 continue;
             };
             crate::at_limit!("bound-watch-scan-changes", history.next <= upto);
-            let served = ranges.partition_point(|behind| behind.next < history.next).max(1);
+            let served =
+                ranges.partition_point(|behind| behind.next < history.next).clamp(1, group);
             bytes += history_bytes(&history);
             found.push((history, ranges.drain(..served).collect()));
         }
@@ -192,7 +204,10 @@ impl Hub {
                 probe!("watcher is behind the recent changes");
                 let (number, range) = (watcher.number, watcher.request.range.clone());
                 let free_bytes = self.streams[&name.0].free_bytes(&self.limits, share);
-                missing.watchers.push(LaggingWatcher { name, number, range, next, free_bytes });
+                let wants_previous = watcher.request.prev_kv;
+                let lagging =
+                    LaggingWatcher { name, number, range, wants_previous, next, free_bytes };
+                missing.watchers.push(lagging);
             }
         }
         self.recent = recent;
@@ -209,13 +224,19 @@ impl Hub {
                 shared.extend(events.into_iter().map(|e| self.sharing.share(e, watchers.len())));
                 changes.push((revision, shared));
             }
-            self.hand_out(&changes, history.next, &watchers);
+            self.hand_out(&changes, (history.next, history.is_blocked), &watchers);
         }
         self.check_after_call();
     }
 
-    /// Delivers a span of history that ends before revision `end` to `watchers`.
-    fn hand_out(&mut self, changes: &[SharedChanges], end: i64, watchers: &[LaggingWatcher]) {
+    /// Delivers a span of history that ends before revision `end` to `watchers`. If it `is_blocked` there, they are
+    /// cancelled as by a compaction, on which clients read the keys again.
+    fn hand_out(
+        &mut self,
+        changes: &[SharedChanges],
+        (end, is_blocked): (i64, bool),
+        watchers: &[LaggingWatcher],
+    ) {
         for &LaggingWatcher { name, number, next, .. } in watchers {
             let stream = self.streams.get(&name.0);
             let watcher = stream.and_then(|stream| stream.watchers.get(&name.1));
@@ -225,6 +246,10 @@ impl Hub {
                 continue;
             };
             assert_eq!(watcher.next, next, "watcher {name:?} advanced during the store read");
+            if is_blocked {
+                self.end(name.0, name.1, WatchBody::Compacted(end + 1));
+                continue;
+            }
             let told = changes.partition_point(|(revision, _)| *revision < next);
             self.feed(name, changes[told..].iter(), end);
         }
@@ -291,7 +316,7 @@ impl Hub {
 }
 
 fn history_bytes(history: &History) -> usize {
-    history.changes.iter().flat_map(|(_, events)| events).map(held_bytes).sum()
+    history.changes.iter().flat_map(|(_, events)| events).map(Event::held_bytes).sum()
 }
 
 /// Collects the watcher's events from whole revisions until they reach `response_bytes`.

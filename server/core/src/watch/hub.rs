@@ -243,6 +243,9 @@ impl Hub {
     /// after that response does not receive them.
     pub fn notify(&mut self, revision: i64, events: Vec<Event>) {
         assert_eq!(revision, self.revision + 1, "revisions must be notified in order");
+        if events.is_empty() {
+            return self.skip_to(revision);
+        }
         self.revision = revision;
         if events.iter().any(Event::lacks_previous) {
             self.lacking = revision;
@@ -302,7 +305,12 @@ impl Hub {
     /// Moves the hub to the revision of a store that was replaced by a snapshot. Watchers catch up on the gap from that
     /// store. No watcher receives an event twice, or one before its start revision.
     pub fn restore(&mut self, store: &Store) {
-        let (told, now) = (self.revision, store.revision());
+        self.skip_to(store.revision());
+    }
+
+    /// Moves to revision `now` without the events up to it. Watchers read them from the store.
+    fn skip_to(&mut self, now: i64) {
+        let told = self.revision;
         self.revision = now;
         self.recent = RecentChanges::default();
         for (stream_id, stream) in &mut self.streams {

@@ -84,11 +84,6 @@ impl SharedEvent {
     }
 }
 
-/// Returns the memory used by an unshared event in bytes.
-pub(crate) fn held_bytes(event: &Event) -> usize {
-    size_of::<Event>() + wire_bytes(&event.kv, event.prev_kv.as_ref())
-}
-
 fn wire_bytes(kv: &KeyValue, prev_kv: Option<&KeyValue>) -> usize {
     const FIXED_BYTES: usize = 32;
     let bytes = |kv: &KeyValue| kv.key.len() + kv.value.len() + FIXED_BYTES;

@@ -43,7 +43,7 @@ pub use error::{NeverSent, never_sent};
 pub use limit::{Limit, LimitLayer};
 pub use read_timeout::SlowClients;
 pub use rt::{Executor, Timer};
-pub use send_timeout::SendTimeout;
+pub use send_timeout::{Contention, SendTimeout};
 pub use serve::{serve, serve_with_drain};
 pub use settings::Settings;
 

@@ -1,10 +1,11 @@
-//! Disconnects a client that stops reading a large response, whose memory other requests may be waiting for.
+//! Disconnects a client that stops reading a large response, or reads it slowly while other requests wait for its memory.
 //!
 //! Keepalive does not help: it pings only after hours, and a client that stalls one stream still acknowledges pings.
 //! hyper polls a response body only after the client has consumed the previous chunk, so a timer inside the body would
 //! never be polled either. A separate watchdog task therefore enforces the timeout.
 
 use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
@@ -29,20 +30,56 @@ const PAUSE_GRACE: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy, Debug)]
 pub struct SendTimeout(pub Duration);
 
+/// The rate below which a connection is slow, in bytes per second.
+const SLOW_BYTES: u64 = 1 << 20;
+/// The time for which a response must have waited for its client before that rate counts.
+const SLOW_AFTER: Duration = Duration::from_secs(2);
+/// Interval at which the watchdog looks for contention.
+const CONTENTION_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Counts the requests that wait for the memory of other responses. As an extension of a response with a
+/// [`SendTimeout`], it closes the connection if the client is slow while any request waits.
+#[derive(Clone, Debug, Default)]
+pub struct Contention(Arc<Arc<()>>);
+
+impl Contention {
+    /// Counts a request as waiting until the result is dropped.
+    pub fn enter(&self) -> impl Send + use<> {
+        Arc::clone(&*self.0)
+    }
+
+    fn exists(&self) -> bool {
+        Arc::strong_count(&*self.0) > 1
+    }
+}
+
 /// Tracks the client's progress on the large responses of one connection.
 pub(super) struct ReadProgress {
     clock: Arc<dyn Clock>,
     /// The last time that the client consumed a chunk of any of these responses.
     last: Mutex<Instant>,
+    /// The bytes of these responses that were passed to hyper.
+    sent_bytes: AtomicU64,
     over: Notify,
 }
 
-/// The time at which the pending chunk was passed to hyper; `None` while the client is waiting for the server.
-type PendingSince = Mutex<Option<Instant>>;
+/// How long one response has waited for its client.
+#[derive(Clone, Copy)]
+struct Waits {
+    /// The time at which the pending chunk was passed to hyper; `None` while the client is waiting for the server.
+    since: Option<Instant>,
+    /// The total for the earlier chunks.
+    earlier: Duration,
+}
 
 impl ReadProgress {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Arc<ReadProgress> {
-        Arc::new(ReadProgress { last: Mutex::new(clock.now()), clock, over: Notify::new() })
+        Arc::new(ReadProgress {
+            last: Mutex::new(clock.now()),
+            clock,
+            sent_bytes: 0.into(),
+            over: Notify::new(),
+        })
     }
 
     /// Completes when the client has exceeded a response's timeout.
@@ -58,26 +95,40 @@ impl ReadProgress {
         let Some(SendTimeout(patience)) = response.extensions_mut().remove() else {
             return response;
         };
-        let waits = Arc::new(PendingSince::new(Some(self.clock.now())));
-        tokio::spawn(self.clone().watch(Arc::downgrade(&waits), patience));
+        let contention = response.extensions_mut().remove();
+        let waits = Waits { since: Some(self.clock.now()), earlier: Duration::ZERO };
+        let waits = Arc::new(Mutex::new(waits));
+        tokio::spawn(self.clone().watch(Arc::downgrade(&waits), patience, contention));
         let takes = self.clone();
         response.map(|body| Body::new(ChunkedBody { body, rest: Bytes::new(), waits, takes }))
     }
 
-    async fn watch(self: Arc<ReadProgress>, waits: Weak<PendingSince>, patience: Duration) {
-        let mut is_sure = false;
+    async fn watch(
+        self: Arc<ReadProgress>,
+        waits: Weak<Mutex<Waits>>,
+        patience: Duration,
+        contention: Option<Contention>,
+    ) {
+        let (mut is_sure, sent_before) = (false, self.sent_bytes.load(Ordering::Relaxed));
         while let Some(waits) = waits.upgrade() {
-            let since = *waits.lock().expect("lock poisoned");
+            let Waits { since, earlier } = *waits.lock().expect("lock poisoned");
             drop(waits);
             let last = *self.last.lock().expect("lock poisoned");
             let now = self.clock.now();
             let until = since.map_or(now, |since| since.max(last)) + patience;
             let left = until.saturating_duration_since(now);
-            if left.is_zero() && is_sure {
+            // Responses share the connection's bandwidth, so the bytes of all count.
+            let waited = earlier + since.map_or(Duration::ZERO, |since| now - since);
+            let sent = self.sent_bytes.load(Ordering::Relaxed) - sent_before;
+            let is_slow = waited > SLOW_AFTER && sent < SLOW_BYTES * waited.as_secs();
+            let is_due =
+                left.is_zero() || is_slow && contention.as_ref().is_some_and(Contention::exists);
+            if is_due && is_sure {
                 return self.over.notify_one();
             }
-            is_sure = left.is_zero();
-            self.clock.sleep(if is_sure { PAUSE_GRACE } else { left }).await;
+            is_sure = is_due;
+            let interval = if contention.is_some() { left.min(CONTENTION_INTERVAL) } else { left };
+            self.clock.sleep(if is_sure { PAUSE_GRACE } else { interval }).await;
         }
     }
 }
@@ -86,7 +137,7 @@ impl ReadProgress {
 struct ChunkedBody {
     body: Body,
     rest: Bytes,
-    waits: Arc<PendingSince>,
+    waits: Arc<Mutex<Waits>>,
     takes: Arc<ReadProgress>,
 }
 
@@ -103,6 +154,7 @@ impl ChunkedBody {
             }
         }
         let piece = self.rest.split_to(self.rest.len().min(PIECE_BYTES));
+        self.takes.sent_bytes.fetch_add(piece.len() as u64, Ordering::Relaxed);
         Poll::Ready(Some(Ok(Frame::data(piece))))
     }
 }
@@ -118,7 +170,9 @@ impl http_body::Body for ChunkedBody {
         let next = self.next(cx);
         let now = self.takes.clock.now();
         *self.takes.last.lock().expect("lock poisoned") = now;
-        *self.waits.lock().expect("lock poisoned") = next.is_ready().then_some(now);
+        let mut waits = self.waits.lock().expect("lock poisoned");
+        let earlier = waits.earlier + waits.since.map_or(Duration::ZERO, |since| now - since);
+        *waits = Waits { since: next.is_ready().then_some(now), earlier };
         next
     }
 

@@ -178,7 +178,7 @@ where
     let ended = tokio::select! {
         biased;
         () = takes.end() => {
-            tracing::warn!("closing a connection whose client stopped reading a response");
+            tracing::warn!("closing a connection whose client stopped reading a response, or is slow while others wait");
             return;
         }
         _ = stopped => {

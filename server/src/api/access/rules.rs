@@ -132,7 +132,6 @@ pub(super) fn is_local(call: Call<'_>) -> bool {
         Call::MemberList(request) => !request.linearizable,
         Call::Status(_)
         | Call::Defragment(_)
-        | Call::Snapshot(_)
         | Call::Hash(_)
         | Call::HashKv(_)
         | Call::LeaseLeases(_) => true,

@@ -28,7 +28,7 @@ pub(super) async fn log_in(
             verified = Some(hash);
             continue;
         }
-        match issue(node, Caller { user: user.clone(), revision }).await {
+        match issue(node, Caller { user: user.clone(), revision }, &hash).await {
             Err(Refusal::Auth(AuthError::OldRevision)) => {}
             issued => return issued,
         }
@@ -47,12 +47,12 @@ fn stored_password(node: &Handle, user: &str) -> Result<(PasswordHash, u64), Aut
     Ok((user.password.clone().ok_or(AuthError::NoPassword)?, policy.revision))
 }
 
-async fn issue(node: &Handle, caller: Caller) -> Result<String, Refusal> {
+async fn issue(node: &Handle, caller: Caller, hash: &PasswordHash) -> Result<String, Refusal> {
     let authenticator = node.authenticator();
     match &authenticator.config().tokens {
         TokenKind::None => Err(AuthError::AuthFailed.into()),
         TokenKind::Signed(signer) => {
-            Ok(authenticator.sign(signer, caller).await.ok_or(Refusal::TooManyRequests)??)
+            Ok(authenticator.sign(signer, caller, hash).await.ok_or(Refusal::TooManyRequests)??)
         }
         TokenKind::Simple => {
             let mut token = SimpleToken::random(&*node.platform().entropy);

@@ -15,15 +15,13 @@ use tonic::Status;
 
 use super::Kv;
 use crate::api::encoded::Encoded;
-use crate::api::large_range::{self, StreamedRange};
+use crate::api::large_range::StreamedRange;
 use crate::api::response::{header, read, trusted};
-use crate::api::response_budget::ResponsePermit;
+use crate::api::response_budget::{ResponsePermit, check_size, small_bytes};
 use crate::api::{Refusal, range_stream};
 
 /// A response larger than this many chunks is streamed as it is read, and reserves only this many chunks of memory.
 const LONG_PIECES: u64 = 4;
-/// A response no larger than the chunk size divided by this number needs no memory permit.
-const SMALL_PARTS: u64 = 16;
 /// Approximate memory used by a waiting call, excluding its request.
 const CALL_BYTES: usize = 1 << 10;
 
@@ -49,7 +47,7 @@ impl Kv {
         let node = &self.node;
         node.metrics().ranges.add(1);
         let piece_bytes = node.config().limits.watch.response_bytes as u64;
-        let small_bytes = piece_bytes / SMALL_PARTS;
+        let small_bytes = small_bytes(node);
         let at_once = node.store().range_at_once(&request);
         if let Some(found) = at_once
             && let Some(found) = trusted(node, found).await?
@@ -71,7 +69,7 @@ impl Kv {
         request: RangeRequest,
         piece_bytes: u64,
     ) -> Result<(RangeResponse, Extensions), Status> {
-        let (node, small_bytes) = (&self.node, piece_bytes / SMALL_PARTS);
+        let (node, small_bytes) = (&self.node, small_bytes(&self.node));
         let (asked, reader, encodes) = (request.clone(), node.clone(), self.can_stream);
         let long_bytes = LONG_PIECES * piece_bytes;
         // Returns the response (and its read time, if it took a memory permit), or else the permit size to wait for.
@@ -80,7 +78,7 @@ impl Kv {
             let began = clock.now();
             let bytes = store.weigh(&asked)?;
             let fits = (small_bytes + 1..=long_bytes).contains(&bytes);
-            let room = fits.then(|| ResponsePermit::take(reader.answers(), bytes)).flatten();
+            let room = fits.then(|| ResponsePermit::take(&reader, bytes)).flatten();
             if bytes > small_bytes && room.is_none() {
                 return Ok(Ok(Err(bytes)));
             }
@@ -101,6 +99,7 @@ impl Kv {
             extensions.insert(StreamedRange::measure(node, request).await?);
             return Ok((RangeResponse::default(), extensions));
         }
+        check_size(bytes)?;
         let room = ResponsePermit::wait(node, bytes).await?;
         Ok((read(node, move |store| store.range(&request)).await?, extensions(Some(room))))
     }
@@ -125,14 +124,16 @@ impl Kv {
         if !reads_locally(&request) {
             node.read_index().await.map_err(Refusal::from)?;
         }
-        let small_bytes = node.config().limits.watch.response_bytes as u64 / SMALL_PARTS;
+        let small_bytes = small_bytes(node);
         let request = Arc::new(request);
         let (asked, reader) = (Arc::clone(&request), node.clone());
         // Yields the response and its permit, or else an upper bound on its size.
         let looked = read(node, move |store| {
             let bytes = store.weigh_txn(&asked)?;
-            let fits = bytes > small_bytes && bytes <= reader.answers().bytes_max() as u64;
-            let room = fits.then(|| ResponsePermit::take(reader.answers(), bytes)).flatten();
+            let fits = bytes > small_bytes
+                && bytes <= reader.answers().bytes_max() as u64
+                && check_size(bytes).is_ok();
+            let room = fits.then(|| ResponsePermit::take(&reader, bytes)).flatten();
             if bytes > small_bytes && room.is_none() {
                 return Ok(Ok(Err(bytes)));
             }
@@ -140,11 +141,8 @@ impl Kv {
         });
         let (done, room) = match looked.await? {
             Ok(answer) => answer,
-            // Allow estimates up to the store's size: a single range can scan that much and return far less.
-            Err(bytes) if bytes > node.store().size_in_use().max(large_range::BYTES_MAX as u64) => {
-                return Err(large_range::too_long(bytes as usize));
-            }
             Err(bytes) => {
+                check_size(bytes)?;
                 let room = ResponsePermit::wait(node, bytes).await?;
                 (read(node, move |store| store.read_txn(&request)).await?, Some(room))
             }
@@ -155,7 +153,7 @@ impl Kv {
 }
 
 /// Builds response extensions that keep the memory permit alive.
-fn extensions(room: Option<ResponsePermit>) -> Extensions {
+pub(super) fn extensions(room: Option<ResponsePermit>) -> Extensions {
     let mut extensions = Extensions::new();
     if let Some(room) = room {
         extensions.insert(room);

@@ -6,9 +6,10 @@ use clap::Parser as _;
 use mettle_core::config::Config;
 use mettle_core::consensus::INFLIGHT_BYTES_MAX;
 use mettle_core::limits::{
-    AUTH_NAME_BYTES_MAX, CHANGES_BYTES_MAX, CONTENDERS_MAX, DRAIN_TIMEOUT, FORGOTTEN_BYTES_MAX,
-    GZIP_BYTES_MAX, INFLATED_BYTES_MAX, JSON_INLINE_BYTES_MAX, JSON_VALUES_MAX, LOG_BYTES_MAX,
-    PASSWORDS_QUEUED_MAX, PILE_MAX, PILED_MAX, POLICY_BYTES_MAX, PROPOSALS_BYTES_MAX, RELAYED_MAX,
+    APPLIED_BYTES_MAX, AUTH_NAME_BYTES_MAX, CHANGES_BYTES_MAX, CONTENDERS_MAX, DRAIN_TIMEOUT,
+    EVENTS_BYTES_MAX, FORGOTTEN_BYTES_MAX, GZIP_BYTES_MAX, INFLATED_BYTES_MAX,
+    JSON_INLINE_BYTES_MAX, JSON_VALUES_MAX, LOG_BYTES_MAX, PASSWORDS_QUEUED_MAX, PILE_MAX,
+    PILED_MAX, POLICY_BYTES_MAX, PROPOSALS_BYTES_MAX, RELAYED_MAX, RESPONSE_BYTES_MAX,
     SCAN_BYTES_MAX, SNAPSHOT_KEPT_BYTES_MAX, TOKEN_BYTES_MAX, TOKENS_MAX,
 };
 use mettle_core::transport::Settings;
@@ -35,8 +36,8 @@ const UNBOUNDED: &str = "
 ## Quantities without a limit
 
 - The number of watchers and leases (see [their cost](scale.md)).
-- The size of a write's response. A transaction that both writes and reads, or a delete with `prev_kv`, is applied
-  however large its response is, because all members must apply it identically.
+- The memory for each key that one request deletes or sorts, about 150 bytes until the next flush. It does not depend on
+  the values.
 - The total size of partly received requests. Each stream buffers up to `--max-request-bytes`, and
   `--max-concurrent-streams` limits the number of streams.
 - The size of a peer message. Members trust each other to respect `--bound-append-bytes`.
@@ -179,6 +180,33 @@ fn constants() -> [Row; 11] {
             size(FORGOTTEN_BYTES_MAX),
             String::new(),
             "HashKV at that compaction's revision covers only the remaining data, as it does after a restart",
+        ),
+        (
+            "bytes of a response that is built in memory: any but that of a gRPC range in key order. Encoding takes as \
+             much again",
+            size(RESPONSE_BYTES_MAX),
+            String::new(),
+            "the request is refused with `trying to send message larger than max`. A write whose response outgrows \
+             the limit after that check takes effect, and times out. A watcher for which one revision is larger is \
+             cancelled as if that were compacted",
+        ),
+        (
+            "bytes of records, events and responses that a member applies at a time",
+            size(APPLIED_BYTES_MAX),
+            String::new(),
+            "the remaining entries are applied next",
+        ),
+        (
+            "bytes of events that are kept of one request",
+            size(EVENTS_BYTES_MAX),
+            String::new(),
+            "watchers read that revision from the store",
+        ),
+        (
+            "comparisons and operations in a transaction, nested ones included",
+            mettle_api::TXN_ITEMS_MAX.to_string(),
+            String::new(),
+            "the request is refused before it is decoded",
         ),
         (
             "bytes per history scan, shared by all lagging watchers",

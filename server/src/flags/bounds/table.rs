@@ -65,11 +65,11 @@ pub(super) static BOUNDS: &[Bound] = &[
     },
     Bound {
         flag: "bound-answers-bytes",
-        what: "bytes of read responses not yet consumed by clients, excluding responses of up to 64 KiB",
+        what: "bytes of responses not yet consumed by clients, excluding responses of up to 64 KiB",
         takes: 1..=3 * GIB,
         field: |limits| &mut limits.answers_bytes,
-        beyond: "a read waits, then fails with `etcdserver: too many requests`; a read larger than the limit runs \
-                 alone; a transaction is rejected if it reads more than 2 GiB and more than the whole store",
+        beyond: "a request waits, then fails with `etcdserver: too many requests`; after a second, clients that read \
+                 less than 1 MiB/s are disconnected; a response larger than the limit runs alone",
     },
     Bound {
         flag: "bound-waiting-proposals",

@@ -49,6 +49,9 @@ pub(crate) trait Parts {
     /// Rewrites the part that contains the records in `whole`, using these replacements. The caller has verified them.
     fn mend(&self, whole: &BTreeMap<Revision, Bytes>) -> Result<Copied, StoreError>;
 
+    /// Makes the next durable batch leave a file that earlier releases can open.
+    fn consolidate(&self);
+
     /// Returns whether [`Parts::tidy`] has work to do.
     fn is_untidy(&self) -> bool;
 

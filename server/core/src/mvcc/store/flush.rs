@@ -34,6 +34,14 @@ impl Store {
         self.storage.parts().is_some_and(Parts::is_untidy)
     }
 
+    /// Makes the next flush leave a file that earlier releases can open.
+    pub fn consolidate(&self) -> Result<(), StoreError> {
+        self.with_parts(|parts| {
+            parts.consolidate();
+            Ok(())
+        })
+    }
+
     /// Runs one short step of garbage collection in the backend.
     pub fn tidy(&self) -> Result<(), StoreError> {
         self.rearrange(Parts::tidy)

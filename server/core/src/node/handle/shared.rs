@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, RwLock};
 
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::{NodeStatus, PolicyAge};
+use super::{Freshness, NodeStatus};
 use crate::auth::Authenticator;
 use crate::command::{MemberChange, MemberChangeKind, MemberRecord};
 use crate::config::Config;
@@ -21,6 +21,7 @@ use crate::node::storage::ballast::Ballast;
 use crate::peer::{BootState, ByteBudget, PeerRegistry, Peers, Traffic};
 use crate::planted;
 use crate::platform::Platform;
+use crate::transport::Contention;
 use crate::watch::Hub;
 
 /// State shared by the handle, the event loop and the applier.
@@ -31,7 +32,7 @@ pub struct Shared {
     pub config: Config,
     pub platform: Platform,
     pub authenticator: Authenticator,
-    pub policy_age: PolicyAge,
+    pub freshness: Freshness,
     pub ballast: Arc<Ballast>,
     pub inbox: mpsc::Sender<Event>,
     /// Byte budget for client proposals queued in the inbox.
@@ -52,6 +53,8 @@ pub struct Shared {
     pub reads: ByteBudget,
     /// Byte budget for responses that clients have not read yet.
     pub answers: ByteBudget,
+    /// The requests that have waited long for `answers`.
+    pub contention: Contention,
     /// Rate limiter for paginated range reads.
     pub pace: Mutex<RangePacer>,
     pub status: RwLock<NodeStatus>,

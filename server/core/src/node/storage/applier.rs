@@ -6,11 +6,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::apply::{Answer, Batch, apply_batch};
+use crate::apply::{Answer, Batch, Callers, Outcome};
 use crate::command::Applied;
-use crate::consensus::types::{Entry, MessageBody, NodeId, Term};
+use crate::consensus::types::{Entry, Index, MessageBody, NodeId, Term};
 use crate::log::log;
-use crate::mvcc::{AppliedMark, Cluster, Store};
+use crate::mvcc::{AppliedMark, Cluster, Store, StoreError};
 use crate::node::event::{Defragmented, Event, ReceivedSnapshot};
 use crate::node::handle::Shared;
 use crate::node::lease::lessor::LessorMessage;
@@ -125,6 +125,8 @@ async fn run_jobs(
             Job::Install(written) => install(shared, *written).await?,
             Job::Close(store) => blocking(&shared.platform.disk, move || drop(store)).await,
             Job::Stop => {
+                let state = shared.store();
+                blocking(&shared.platform.disk, move || state.consolidate()).await?;
                 flush(shared).await?;
                 let _ = shared.inbox.send(Event::Stopped).await;
                 return Ok(());
@@ -154,17 +156,37 @@ fn log_alarms(logged: &mut Arc<Cluster>, current: Arc<Cluster>) {
 }
 
 async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), Fatal> {
-    let Some(index) = entries.last().map(|entry| entry.index) else { return Ok(()) };
-    let state = shared.store();
+    let Some(last) = entries.last().map(|entry| entry.index) else { return Ok(()) };
     let (disk, clock) = (&shared.platform.disk, &shared.platform.clock);
-    let began = clock.now();
-    let wanted_previous = shared.hub.lock().expect("lock poisoned").wants_previous();
-    state.want_previous(wanted_previous);
-    let outcome = match Batch::brief(&state, &entries)? {
-        Some(batch) => briefly(disk, move || batch.apply(&state)).await?,
-        None => blocking(disk, move || apply_batch(&state, &entries)).await?,
-    };
-    shared.metrics.applied_within(clock.now().saturating_duration_since(began));
+    let callers =
+        Callers::Of { member: shared.identity.member_id, boot: shared.beginning.life.boot };
+    let (mut entries, mut rest) = (Some(entries), None);
+    loop {
+        let (state, began) = (shared.store(), clock.now());
+        state.want_previous(shared.hub.lock().expect("lock poisoned").wants_previous());
+        let entries = entries.take().unwrap_or_default();
+        let batch = if rest.is_some() { rest.take() } else { Batch::brief(&state, &entries)? };
+        let is_brief = batch.as_ref().is_some_and(Batch::is_brief);
+        let apply = move || {
+            let mut batch = batch.map_or_else(|| Batch::read(&state, &entries), Ok)?;
+            let outcome = batch.apply_some(&state, callers)?;
+            Ok::<_, StoreError>((outcome, (!batch.is_done()).then_some(batch)))
+        };
+        let outcome;
+        (outcome, rest) =
+            if is_brief { briefly(disk, apply).await? } else { blocking(disk, apply).await? };
+        shared.metrics.applied_within(clock.now().saturating_duration_since(began));
+        if rest.is_none() {
+            hand_over(shared, last, outcome).await;
+            return Ok(());
+        }
+        hand_over(shared, shared.store().applied().index, outcome).await;
+    }
+}
+
+/// Passes the outcome of the entries up to `index` to the watchers, the lessor and the event loop.
+async fn hand_over(shared: &Shared, index: Index, outcome: Outcome) {
+    let lacks_events = outcome.events.iter().any(|(_, events)| events.is_empty());
     {
         let mut hub = shared.hub.lock().expect("lock poisoned");
         for (revision, events) in outcome.events {
@@ -174,7 +196,7 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
         if outcome.answers.iter().any(|(_, answer)| matches!(answer, Ok(Applied::Auth(())))) {
             hub.wake_streams();
         }
-        if !wanted_previous && hub.wants_previous() {
+        if lacks_events || hub.wants_previous() && hub.slow_watchers() > 0 {
             shared.hub_work.notify_one();
         }
     }
@@ -197,7 +219,6 @@ async fn apply_entries(shared: &Arc<Shared>, entries: Vec<Entry>) -> Result<(), 
     if is_changed {
         write_members_file(shared).await;
     }
-    Ok(())
 }
 
 /// Updates the `members` file. After a failure, the next membership change or restart retries.

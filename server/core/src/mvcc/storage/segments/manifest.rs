@@ -10,6 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::blob::{self, Blob};
+use super::lease_log::LeaseLog;
 use super::segment::Location;
 use super::space::BLOCK;
 use super::tables::LiveRecords;
@@ -28,13 +29,15 @@ const SUPERBLOCK_BYTES: usize = 512;
 const MAGIC: &[u8; 8] = b"mettle-s";
 /// The segment format version. Increase it whenever the encoding of manifests or segments changes.
 const VERSION: u32 = 1;
+/// The version of a commit whose manifest is followed by the [changes of leases](LeaseLog::changes).
+const WITH_LEASE_CHANGES: u32 = 2;
 
 /// The root of one commit: its segments, leases and metadata.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Manifest {
     /// Each segment's location, last revision and live records, in revision order.
     pub(super) segments: Vec<(Location, Revision, LiveRecords)>,
-    /// The lease table. It can be large, so it is a separate blob that is rewritten only when a lease changes.
+    /// The lease table. It can be large, so it is a separate blob.
     pub(super) leases: Option<Blob>,
     pub(super) meta: Arc<BTreeMap<String, Bytes>>,
 }
@@ -50,9 +53,13 @@ pub(super) struct Superblock {
 
 impl Superblock {
     /// Returns the superblock of the commit that follows `before`.
-    pub(super) fn after(before: Option<Superblock>, manifest: Blob) -> Superblock {
+    pub(super) fn after(
+        before: Option<Superblock>,
+        manifest: Blob,
+        leases: &LeaseLog,
+    ) -> Superblock {
         Superblock {
-            version: VERSION,
+            version: if leases.changes.is_empty() { VERSION } else { WITH_LEASE_CHANGES },
             number: before.map_or(1, |superblock| superblock.number + 1),
             manifest,
         }
@@ -81,12 +88,19 @@ impl Superblock {
         newest.ok_or_else(|| StoreError::Corrupt("no valid superblock".to_owned()))
     }
 
-    /// Reads the manifest that this superblock points to.
-    pub(super) fn manifest(&self, file: &dyn StateFile) -> Result<Manifest, StoreError> {
-        if self.version != VERSION {
-            return Err(StoreError::Format { expected: VERSION, found: self.version });
-        }
-        self.manifest.decode(file, "the manifest")
+    /// Reads the manifest that this superblock points to, and where its leases are.
+    pub(super) fn manifest(
+        &self,
+        file: &dyn StateFile,
+    ) -> Result<(Manifest, LeaseLog), StoreError> {
+        const WHAT: &str = "the manifest";
+        let (manifest, changes): (Manifest, _) = match self.version {
+            VERSION => (self.manifest.decode(file, WHAT)?, Vec::new()),
+            WITH_LEASE_CHANGES => self.manifest.decode(file, WHAT)?,
+            found => return Err(StoreError::Format { expected: WITH_LEASE_CHANGES, found }),
+        };
+        let leases = LeaseLog { table: manifest.leases, changes, ..LeaseLog::default() };
+        Ok((manifest, leases))
     }
 
     /// Writes one copy.

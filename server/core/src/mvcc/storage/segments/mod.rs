@@ -15,6 +15,7 @@
 
 mod blob;
 mod gc_policy;
+mod lease_log;
 mod list;
 mod manifest;
 mod offsets;
@@ -162,6 +163,10 @@ impl Parts for Segments {
 
     fn mend(&self, whole: &BTreeMap<Revision, Bytes>) -> Result<Copied, StoreError> {
         self.change(|state| state.mend(whole))
+    }
+
+    fn consolidate(&self) {
+        self.state().consolidate();
     }
 
     fn is_untidy(&self) -> bool {

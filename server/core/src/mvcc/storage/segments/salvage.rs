@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::lease_log::LeaseLog;
 use super::manifest::{Manifest, Superblock};
 use super::segment::Location;
 use super::tables::LiveRecords;
@@ -34,12 +35,13 @@ type Visit<'a> = dyn FnMut(Found<'_>) -> Result<(), StoreError> + 'a;
 pub(crate) struct DamagedFile {
     file: Box<dyn StateFile>,
     manifest: Manifest,
+    leases: LeaseLog,
 }
 
 impl DamagedFile {
     pub(crate) fn open(file: Box<dyn StateFile>) -> Result<DamagedFile, StoreError> {
-        let manifest = Superblock::newest(&*file)?.manifest(&*file)?;
-        Ok(DamagedFile { file, manifest })
+        let (manifest, leases) = Superblock::newest(&*file)?.manifest(&*file)?;
+        Ok(DamagedFile { file, manifest, leases })
     }
 
     /// Returns the sealed metadata values by name.
@@ -49,10 +51,7 @@ impl DamagedFile {
 
     /// Reads the sealed leases by id.
     pub(crate) fn leases(&self) -> Result<BTreeMap<i64, Bytes>, StoreError> {
-        match self.manifest.leases {
-            Some(blob) => blob.decode(&*self.file, "the lease table"),
-            None => Ok(BTreeMap::new()),
-        }
+        self.leases.read(&*self.file)
     }
 
     /// Visits the live records in revision order.

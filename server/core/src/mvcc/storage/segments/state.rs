@@ -10,6 +10,7 @@ use bytes::Bytes;
 use serde::Serialize;
 
 use super::blob::Blob;
+use super::lease_log::LeaseLog;
 use super::list::List;
 use super::manifest::{COPIES, Manifest, SUPERBLOCKS_END, Superblock};
 use super::pins::Pins;
@@ -31,8 +32,7 @@ pub(super) struct State {
     space: Space,
     /// The superblock of the last commit.
     superblock: Option<Superblock>,
-    leases: Option<Blob>,
-    has_changed_leases: bool,
+    leases: LeaseLog,
     /// Segments dropped from the tables since the last commit. The manifest on disk may still refer to them.
     retired: Vec<Arc<Segment>>,
     /// Segments that the manifest no longer refers to, but that a reader still held when last checked.
@@ -59,8 +59,8 @@ impl State {
 
     pub(super) fn open(file: Arc<dyn StateFile>, segment_bytes: u64) -> Result<State, StoreError> {
         let superblock = Superblock::newest(&*file)?;
-        let Manifest { segments, leases: blob, meta } = superblock.manifest(&*file)?;
-        let leases = blob.map(|blob| blob.decode(&*file, "the lease table")).transpose()?;
+        let (Manifest { segments, meta, .. }, log) = superblock.manifest(&*file)?;
+        let leases = Arc::new(log.read(&*file)?);
         let held = |(label, last, mut alive): (Location, Revision, LiveRecords)| {
             alive.removed_bytes = label.record_bytes() - alive.bytes;
             let segment = Arc::new(Segment::Written(OnceLock::new(), label));
@@ -68,9 +68,9 @@ impl State {
         };
         let mut list = List::default();
         list.append(segments.into_iter().map(held).collect());
-        let tables = Tables { file, segments: list, leases: leases.unwrap_or_default(), meta };
+        let tables = Tables { file, segments: list, leases, meta };
         let mut state = State::new(tables, Space::default(), segment_bytes);
-        (state.superblock, state.leases) = (Some(superblock), blob);
+        (state.superblock, state.leases) = (Some(superblock), log);
         state.space =
             Space::around(state.used(), state.tables.file.size().map_err(StoreError::Storage)?)?;
         superblock.mend(&*state.tables.file)?;
@@ -83,8 +83,7 @@ impl State {
             tables: Arc::new(tables),
             space,
             superblock: None,
-            leases: None,
-            has_changed_leases: false,
+            leases: LeaseLog::default(),
             retired: Vec::new(),
             read: Vec::new(),
             has_committed: false,
@@ -107,7 +106,7 @@ impl State {
         self.free_unpinned();
         let emptied = Arc::make_mut(&mut self.tables).take(batch)?;
         self.retire(emptied);
-        self.has_changed_leases |= !batch.leases.is_empty();
+        self.leases.changed.extend(batch.leases.iter().map(|(id, _)| id));
         self.removed = batch.removed.last().copied();
         let buffered = self.tables.segments.buffered();
         if is_durable || self.tables.segments.bytes_of(buffered.clone()) >= self.segment_bytes {
@@ -188,10 +187,7 @@ impl State {
         }
         let mut replaced = vec![self.superblock.map(|superblock| superblock.manifest)];
         let tables = self.tables();
-        if std::mem::take(&mut self.has_changed_leases) {
-            let leases = self.write_blob(&tables.leases)?;
-            replaced.push(self.leases.replace(leases));
-        }
+        replaced.extend(self.write_leases(&tables.leases)?.into_iter().map(Some));
         let listed = |held: &SegmentEntry| {
             (
                 *held.segment.label().expect("all segments are written before a commit"),
@@ -200,8 +196,13 @@ impl State {
             )
         };
         let segments = tables.segments.iter().map(listed).collect();
-        let manifest = Manifest { segments, leases: self.leases, meta: Arc::clone(&tables.meta) };
-        let superblock = Superblock::after(self.superblock, self.write_blob(&manifest)?);
+        let manifest =
+            Manifest { segments, leases: self.leases.table, meta: Arc::clone(&tables.meta) };
+        let blob = match self.leases.changes.clone() {
+            changes if changes.is_empty() => self.write_blob(&manifest)?,
+            changes => self.write_blob(&(&manifest, changes))?,
+        };
+        let superblock = Superblock::after(self.superblock, blob, &self.leases);
         self.sync_manifest()?;
         superblock.write(&*self.tables.file, COPIES[0])?;
         self.tables.file.sync_data().map_err(StoreError::Storage)?;
@@ -216,6 +217,27 @@ impl State {
         self.free_unpinned();
         self.has_committed = true;
         Ok(())
+    }
+
+    /// Writes the leases that have changed, or all. Returns the blobs that the next commit no longer needs.
+    fn write_leases(&mut self, all: &BTreeMap<i64, Bytes>) -> Result<Vec<Blob>, StoreError> {
+        if self.leases.changed.is_empty() && !self.leases.is_stale {
+            return Ok(Vec::new());
+        }
+        if self.leases.takes_changes(all.len()) {
+            let changes: Vec<_> = self.leases.changed.iter().map(|id| (*id, all.get(id))).collect();
+            let blob = self.write_blob(&changes)?;
+            self.leases.changes.push(blob);
+            self.leases.changed.clear();
+            return Ok(Vec::new());
+        }
+        let whole = LeaseLog { table: Some(self.write_blob(all)?), ..LeaseLog::default() };
+        Ok(std::mem::replace(&mut self.leases, whole).blobs().collect())
+    }
+
+    /// Makes the next commit write the leases as one table.
+    pub(super) fn consolidate(&mut self) {
+        self.leases.is_stale |= !self.leases.changes.is_empty() || !self.leases.changed.is_empty();
     }
 
     /// Makes the manifest and its segments durable. This must happen before a superblock points to them.
@@ -241,12 +263,15 @@ impl State {
     /// Verifies the superblocks, manifest and leases on disk. If any is corrupt, the next commit replaces it.
     pub(super) fn has_intact_manifest(&mut self) -> Result<bool, StoreError> {
         let Some(superblock) = self.superblock else { return Ok(true) };
-        let blobs = self.leases.into_iter().chain([superblock.manifest]);
+        let blobs = self.leases.blobs().chain([superblock.manifest]);
         for extent in blobs.map(|blob| blob.extent()).chain([SUPERBLOCKS]) {
             extent.forget_cached(&*self.tables.file)?;
         }
-        let has_leases = self.leases.map_or(Ok(true), |blob| blob.is_whole(&*self.tables.file))?;
-        self.has_changed_leases |= !has_leases;
+        let mut has_leases = true;
+        for blob in self.leases.blobs() {
+            has_leases &= blob.is_whole(&*self.tables.file)?;
+        }
+        self.leases.is_stale |= !has_leases;
         Ok(superblock.mend(&*self.tables.file)?
             && has_leases
             && superblock.manifest.is_whole(&*self.tables.file)?)
@@ -256,8 +281,11 @@ impl State {
     fn used(&self) -> Vec<Extent> {
         let held = self.tables.segments.iter().map(|held| &held.segment);
         let segments = held.chain(&self.retired).chain(&self.read).filter_map(|one| one.label());
-        let blobs =
-            self.superblock.map(|superblock| superblock.manifest).into_iter().chain(self.leases);
+        let blobs = self
+            .superblock
+            .map(|superblock| superblock.manifest)
+            .into_iter()
+            .chain(self.leases.blobs());
         segments
             .map(Location::extent)
             .chain(blobs.map(|blob| blob.extent()))
