@@ -122,7 +122,7 @@ fn run_checks(history: &History, mut store: Store, setup: Setup<'_>) -> Findings
     let settings = &options.cluster;
     found.checks = before(history, &streams, &mut found.figures, settings.replaced);
     found.add(refusals(&history.records, settings));
-    found.add(sessions(&history.records));
+    found.add(sessions(&history.records, settings.catches_up_first));
     let range = CheckedRange::whole(store.revision());
     let before = Before::of(&store, settings);
     let known = Leases::new(&history.records, &before, u64::MAX);

@@ -18,6 +18,8 @@ pub struct ClusterSettings {
     pub replaced: bool,
     /// Whether every lease grant is recorded, so that a lease without a recorded grant cannot exist.
     pub every_grant: bool,
+    /// Whether a restarted member catches up before it serves, so that its revision never decreases. etcd's may.
+    pub catches_up_first: bool,
     /// The election timeout in ms (`--election-timeout`). A new leader extends every lease by this much.
     pub election_timeout_ms: u64,
 }
@@ -32,6 +34,7 @@ impl Default for ClusterSettings {
             corrupt: false,
             replaced: false,
             every_grant: false,
+            catches_up_first: false,
             // The largest election timeout that etcd accepts.
             election_timeout_ms: 50_000,
         }

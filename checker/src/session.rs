@@ -8,7 +8,7 @@
 //!
 //! A client that reconnects is exempt, even on the same member: a restarted member may be behind its pre-crash
 //! revision until it catches up from its peers. So only operations with a recorded `connection` are checked;
-//! process and member alone are not enough.
+//! process and member alone are not enough. The exception is a server that catches up before it serves.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,9 @@ use crate::verdict::{Check, Verdict, Violation};
 /// The checker's name.
 pub(crate) const SESSION: &str = "session";
 
-/// Checks, for each connection, that no serializable read returns a lower revision than an earlier response.
-pub(crate) fn sessions(records: &[Record]) -> Check {
+/// Checks, for each connection, that no serializable read returns a lower revision than an earlier response. If
+/// `spans_restarts`, all connections to a member count as one.
+pub(crate) fn sessions(records: &[Record], spans_restarts: bool) -> Check {
     let mut connections: BTreeMap<(u64, u64), Vec<(&Record, i64)>> = BTreeMap::new();
     for record in records {
         let operation = record.request.op().is_operation() && record.outcome == Outcome::Ok;
@@ -28,7 +29,10 @@ pub(crate) fn sessions(records: &[Record]) -> Check {
             continue;
         }
         if let Some(header) = record.response.as_ref().and_then(Response::header) {
-            let own = connections.entry((record.connection, record.member)).or_default();
+            // Member 0 is a proxy or a library, which may change between members.
+            let connection =
+                if spans_restarts && record.member != 0 { 0 } else { record.connection };
+            let own = connections.entry((connection, record.member)).or_default();
             own.push((record, header.revision));
         }
     }
@@ -73,13 +77,17 @@ fn goes_back(answers: &[(&Record, i64)]) -> Option<Violation> {
             0 => "the same member".to_owned(),
             member => format!("member {member}"),
         };
+        let (place, scope) = if earlier.0.connection == later.0.connection {
+            (format!("the same connection ({})", later.0.connection), "connection")
+        } else {
+            ("another connection".to_owned(), "member, even across a restart")
+        };
         let reason = format!(
-            "{} began {} after {by} responded to {} on the same connection ({}) with revision {}, \
-             but returned the older revision {}: {old} must not go back in time on one connection",
+            "{} began {} after {by} responded to {} on {place} with revision {}, \
+             but returned the older revision {}: {old} must not go back in time on one {scope}",
             display::describe(later.0),
             display::duration(gap),
             display::describe(earlier.0),
-            later.0.connection,
             earlier.1,
             later.1
         );
@@ -108,13 +116,24 @@ mod tests {
 
     #[test]
     fn a_connection_that_goes_forward_is_legal() {
-        let check = sessions(&[read(1, 1, 5), read(2, 1, 5), read(3, 1, 9)]);
+        let check = sessions(&[read(1, 1, 5), read(2, 1, 5), read(3, 1, 9)], false);
         assert_eq!((check.verdict, check.examined), (Verdict::Legal, 3));
     }
 
     #[test]
+    fn a_member_that_catches_up_first_never_goes_back() {
+        let (first, mut later) = (read(1, 1, 9), read(2, 2, 8));
+        assert!(matches!(
+            sessions(&[first.clone(), later.clone()], true).verdict,
+            Verdict::Broken(_)
+        ));
+        later.member = 2;
+        assert_eq!(sessions(&[first, later], true).verdict, Verdict::Legal);
+    }
+
+    #[test]
     fn a_connection_that_goes_back_is_broken() {
-        let check = sessions(&[read(1, 1, 5), read(2, 1, 9), read(3, 1, 8)]);
+        let check = sessions(&[read(1, 1, 5), read(2, 1, 9), read(3, 1, 8)], false);
         let Verdict::Broken(found) = check.verdict else { panic!("{:?}", check.verdict) };
         assert_eq!((found.checker, found.revision), (SESSION, Some(8)));
         assert_eq!(found.evidence, [3, 2]);
@@ -122,12 +141,12 @@ mod tests {
 
     #[test]
     fn another_connection_may_be_behind() {
-        assert_eq!(sessions(&[read(1, 1, 9), read(2, 2, 8)]).verdict, Verdict::Legal);
+        assert_eq!(sessions(&[read(1, 1, 9), read(2, 2, 8)], false).verdict, Verdict::Legal);
     }
 
     #[test]
     fn unrecorded_connection_is_not_checked() {
-        let check = sessions(&[read(1, 0, 9), read(2, 0, 8)]);
+        let check = sessions(&[read(1, 0, 9), read(2, 0, 8)], false);
         assert_eq!((check.verdict, check.examined), (Verdict::Legal, 0));
     }
 
@@ -135,6 +154,6 @@ mod tests {
     fn a_read_that_was_called_before_the_other_returned_may_be_behind() {
         let mut later = read(2, 1, 8);
         later.call_ns = 25;
-        assert_eq!(sessions(&[read(1, 1, 9), later]).verdict, Verdict::Legal);
+        assert_eq!(sessions(&[read(1, 1, 9), later], false).verdict, Verdict::Legal);
     }
 }

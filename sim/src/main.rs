@@ -2,9 +2,11 @@
 
 use std::process::ExitCode;
 
+use mettle_world::memory::Counting;
+
 /// With mimalloc, a run uses about 20% less CPU time than with glibc's allocator.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Counting<mimalloc::MiMalloc> = Counting(mimalloc::MiMalloc);
 
 fn main() -> ExitCode {
     mettle_sim::cli::main()

@@ -97,7 +97,7 @@ pub struct Attempt {
     pub what: String,
     /// The user and the password (by number) that it logged in with; `None` without credentials.
     pub user: Option<(u8, u32)>,
-    /// Whether it carried a signed token. As in etcd, such a token outlives its user and password for requests that
+    /// Whether it carried a signed token of etcd, which outlives its user and password for requests that
     /// need no permission.
     pub is_signed: bool,
     /// What the request needs according to etcd's documentation.

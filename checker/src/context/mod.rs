@@ -45,6 +45,9 @@ pub struct Context {
     pub max_request_bytes: Option<u64>,
     /// The time that fast clocks gained, by which a lease may expire early (ns).
     pub clock_gain_ns: u64,
+    /// Whether a restarted member catches up before it serves.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub catches_up_first: bool,
     /// Whether a machine may have had several member ids.
     pub replaced: bool,
     /// Limits `replaced` to these machines, each from a time on (ns), unless it is empty.
@@ -239,6 +242,7 @@ impl Context {
         ClusterSettings {
             auth: given.auth || !self.access.is_empty(),
             every_grant: true,
+            catches_up_first: self.catches_up_first,
             max_txn_ops: self.max_txn_ops.unwrap_or(options.cluster.max_txn_ops),
             max_request_bytes: self.max_request_bytes.unwrap_or(options.cluster.max_request_bytes),
             election_timeout_ms: self.election_timeout_ms,

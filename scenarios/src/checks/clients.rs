@@ -5,6 +5,8 @@ checks! {
     MEMBER_BASELINE: "state.baseline", Leak, "a member frees what its clients used";
     /// A member reserves memory for a large response, and frees it if the client stops reading for 5 s.
     SEND_TIMEOUT: "api.send_timeout", Leak, "a member frees an unread response";
+    /// A small request that touches many values takes no more memory on any member than its response needs there.
+    MEMORY_BOUNDED: "state.memory", Leak, "a request takes bounded memory";
     /// Once its clients have left, the proxy holds none of their calls, watchers, tasks, connections or memory.
     PROXY_BASELINE: "proxy.baseline", Leak, "the proxy frees what its clients used";
     /// A cached read includes every write that the proxy has acknowledged.

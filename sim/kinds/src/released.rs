@@ -154,6 +154,7 @@ pub static EPILOGUE: Declaration = Declaration {
     steps: &[
         "member_visitors",
         "unread_response",
+        "wide_requests",
         "proxy_traffic",
         "proxy_failures",
         "proxy_outage",

@@ -111,6 +111,8 @@ pub const LIMITS: &[(&str, Drawn)] = &[
     ("TOKENS_MAX", Threshold),
     ("FORGOTTEN_BYTES_MAX", Threshold),
     ("SCAN_BYTES_MAX", Threshold),
+    ("APPLIED_BYTES_MAX", Threshold),
+    ("EVENTS_BYTES_MAX", Threshold),
     ("JSON_INLINE_BYTES_MAX", Threshold),
     ("PILE_MAX", Never("clients exceed the default")),
     ("PILED_MAX", Never(BLOCKS)),

@@ -10,6 +10,7 @@ pub mod disk;
 pub mod environment;
 pub mod host;
 pub mod member;
+pub mod memory;
 pub mod net;
 pub mod sabotage;
 #[cfg(feature = "scenarios")]

@@ -76,6 +76,8 @@ capabilities! {
         detects_unfinished_restore: "a start after an unfinished restore",
         /// Its members reject a peer with the same cluster id and another history.
         rejects_other_histories: "a peer with the cluster's id and another history",
+        /// It catches up with its cluster after a start, and before a backup.
+        catches_up_first: "that a restarted member, and a backup, have every acknowledged write",
         /// It reports why it does not serve.
         explains_waits: "that a member which does not serve says why",
     }

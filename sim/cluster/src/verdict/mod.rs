@@ -59,6 +59,7 @@ pub(crate) fn context(
     context.max_txn_ops = target.lowered_limit(spec, "max-txn-ops");
     context.max_request_bytes =
         target.lowered_limit(spec, "max-request-bytes").map(|bytes| bytes as u64);
+    context.catches_up_first = target.capabilities().catches_up_first;
     context.clock_gain_ns = model.clock_gain_ns();
     for (member, time) in [Impairment::ChangingMembership, Impairment::Displaced]
         .into_iter()

@@ -73,10 +73,9 @@ impl Tools for ServerTools {
         let config = configure(settings);
         let tool = ToolRun { command: "snapshot save", member: settings.member };
         tool.start(platform, |platform| async move {
-            let server::Stopped { store, writes_left } =
-                server::open_stopped(&config, &platform).await.ok()?;
+            let server::Stopped { store } = server::open_stopped(&config, &platform).await.ok()?;
             let save = move || write(Writer::begin(store.into()));
-            Some(Backup { file: blocking(&platform.disk, save).await.ok()?, writes_left })
+            Some(Backup { file: blocking(&platform.disk, save).await.ok()?, writes_left: 0 })
         })
     }
 

@@ -102,6 +102,12 @@ impl SimDisk {
         })
     }
 
+    /// Jobs that write the state file are not measured, because the simulated disk keeps their bytes in memory.
+    fn measured(&self, work: Box<dyn FnOnce() + Send>) -> Box<dyn FnOnce() + Send> {
+        let member = self.0.volume.lock().expect("no holder panics").member;
+        Box::new(move || crate::memory::measure(member, work))
+    }
+
     /// Runs a simulated storage thread: executes one job at a time, then waits for the job's I/O time.
     async fn work(session: Arc<DiskSession>, mut jobs: mpsc::UnboundedReceiver<StorageJob>) {
         while let Some(StorageJob { work, done }) = jobs.recv().await {
@@ -181,7 +187,7 @@ impl platform::Disk for SimDisk {
     }
 
     fn run(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        self.submit(&self.0.jobs, work)
+        self.submit(&self.0.jobs, self.measured(work))
     }
 
     fn store(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
@@ -189,7 +195,7 @@ impl platform::Disk for SimDisk {
     }
 
     fn read(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()> {
-        self.submit(&self.0.reads, work)
+        self.submit(&self.0.reads, self.measured(work))
     }
 }
 

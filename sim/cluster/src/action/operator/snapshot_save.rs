@@ -10,6 +10,8 @@ impl Operator {
     /// Downloads a snapshot from a member and compares it with a range read. Returns the file if it is complete.
     pub(super) async fn back_up(&mut self, from: Member) -> Option<Vec<u8>> {
         let deadline_ns = self.run.spec.traffic.deadline_ns;
+        let (model, acknowledged) = (self.run.model(), self.run.recorder.revision());
+        let epoch = model.open_epoch().filter(|_| !model.is_outside(from));
         let saved = snapshot::download(&self.client, from, deadline_ns).await.ok()?;
         let (revision, held) = match self.run.tools().read_snapshot(saved.clone()) {
             Ok(read) => read,
@@ -19,6 +21,16 @@ impl Operator {
                 return Some(saved);
             }
         };
+        if self.run.capabilities().catches_up_first
+            && epoch.is_some()
+            && epoch == model.epoch_of(from)
+        {
+            let reason = format!(
+                "the snapshot from {from} ends at revision {revision}, but a client had seen revision {acknowledged} \
+                 before it began"
+            );
+            self.run.verify(checks::BACKUP_CONTENT, revision >= acknowledged, reason);
+        }
         let expected = snapshot::expected(&mut self.client, from, revision, deadline_ns).await;
         if let Some(keys) = expected {
             let (read_keys, saved_keys) = (keys.len(), held.len());

@@ -9,6 +9,7 @@ mod baseline;
 mod keys;
 mod library;
 mod line;
+mod memory;
 mod proxy;
 mod rig;
 mod tap;
@@ -72,6 +73,7 @@ macro_rules! sessions {
 const SESSIONS: &[Session] = sessions! {
     "member_visitors": MEMBER_BASELINE, 15 of |_| true, NOTHING, visitors::of_member;
     "unread_response": SEND_TIMEOUT, 6 of |_| true, LARGE_VALUES, visitors::stop_reading;
+    "wide_requests": MEMORY_BOUNDED, 4 of |_| true, LARGE_VALUES, memory::run;
     "proxy_traffic": PROXY_TRANSPARENT, 50 of has_proxy, NOTHING, proxy::traffic::run;
     "proxy_failures": PROXY_FORWARDS, 30 of has_proxy, NOTHING, proxy::failures::forward;
     "proxy_outage": PROXY_OUTAGE, 15 of has_proxy, NOTHING, proxy::failures::outage;

@@ -5,10 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use http::HeaderValue;
 use mettle_api::etcdserverpb as pb;
-use mettle_checker::access::{Attempt, Change, Need, Setting};
+use mettle_checker::access::{Attempt, Need};
 use mettle_checker::history::{LeaseGrantRequest, LeaseRequest, PutRequest, Request, Response};
 use mettle_platform::transport::Dial;
 use mettle_reports::timeline::Topic;
+use mettle_scenarios::checks;
 use mettle_scenarios::time::MILLISECOND;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
@@ -19,6 +20,9 @@ use crate::client::{Client, Converted, Credentials, Rpc, timed};
 use crate::context::RunContext;
 use crate::generator::access::USERS;
 use crate::generator::build;
+
+/// The election timeouts for which a member may apply a policy that the cluster has replaced.
+const POLICY_TIMEOUTS: u64 = 5;
 
 /// What the actors of one epoch share.
 #[derive(Default)]
@@ -31,6 +35,8 @@ pub(super) struct Shared {
     pub(super) changing: Arc<tokio::sync::Mutex<()>>,
     /// Each user's token, and the password version that it was issued for.
     tokens: BTreeMap<u8, (HeaderValue, u32)>,
+    /// The start of each member's latest [`Actor::catch_up`] (ns).
+    caught_up_ns: BTreeMap<Member, u64>,
     serial: i64,
     tenants: u64,
 }
@@ -262,7 +268,7 @@ impl Actor {
         Attempt {
             what: self.describe(what),
             user: self.user.map(|user| (user, self.password)),
-            is_signed: self.run.signs_tokens(),
+            is_signed: self.run.signs_tokens() && !self.run.capabilities().has_exact_access_rules,
             needs,
             is_allowed: true,
             since_ns,
@@ -302,17 +308,12 @@ impl Actor {
         result
     }
 
-    /// Records that a stream or a waiter has been shown `revision`. Unlike in etcd, that needs the permission too.
+    /// Records that a stream or a waiter has been shown `revision`. Unlike in etcd, that needs the permission and
+    /// the password too.
     pub(super) fn delivered(&self, what: &str, needs: Vec<Need>, revision: i64) {
         let Some(since_ns) = self.policy_at(revision) else { return };
         let what = format!("delivery of revision {revision} to {what}");
-        let mut attempt = self.attempt(&what, needs, since_ns);
-        // A stream outlives a change of password, so the one that it logged in with does not matter.
-        if let Some((user, version)) = &mut attempt.user {
-            *version =
-                self.run.recorder.access(|history| current_password(&history.changes, *user));
-        }
-        self.record(Topic::Request, attempt, &Ok(()));
+        self.record(Topic::Request, self.attempt(&what, needs, since_ns), &Ok(()));
     }
 
     /// Returns a time (ns) whose policy is no newer than the write of `revision`, if authentication was on by then.
@@ -328,64 +329,29 @@ impl Actor {
     pub(super) async fn catch_up(&self) -> Option<(u64, Dial)> {
         let (root, call_ns) = (self.root(), self.now_ns());
         let response = root.call_over(Client::converted, pb::AuthStatusRequest {}).await.ok()?;
+        if !root.client.is_indirect() {
+            self.shared().caught_up_ns.insert(self.member, call_ns);
+        }
         Some((call_ns, *response.extensions().get()?))
     }
 
-    /// Returns the time of an earlier [`Actor::catch_up`] if the same process still serves this actor, and else 0.
-    pub(super) async fn current_since(&self, before: Option<(u64, Dial)>) -> u64 {
-        let Some((at_ns, dial)) = before.filter(|_| !self.client.is_indirect()) else { return 0 };
-        if self.catch_up().await.is_some_and(|after| after.1 == dial) { at_ns } else { 0 }
-    }
-}
-
-/// Returns the user's newest acknowledged password. A pending change is withdrawn if it turns out not to have been sent.
-fn current_password(changes: &[Change], user: u8) -> u32 {
-    let mut acknowledged = changes.iter().filter(|change| change.return_ns.is_some());
-    let newest = acknowledged.rfind(|change| change.setting == Setting::Password { user });
-    newest.map_or(0, |change| change.value)
-}
-
-#[cfg(test)]
-mod tests {
-    use mettle_checker::Verdict;
-    use mettle_checker::access::{self, ALLOWED, AccessHistory, READ};
-
-    use super::*;
-
-    /// Returns the checks that fail for a delivery during a change of password, which is then withdrawn.
-    fn failed_checks(permission: u32) -> Vec<&'static str> {
-        let change = |setting, value, return_ns| Change { setting, value, call_ns: 1, return_ns };
-        let mut changes = vec![
-            change(Setting::Enabled, 1, Some(2)),
-            change(Setting::Role { user: 0, role: 0 }, 1, Some(2)),
-            change(Setting::Permission { role: 0, slot: 0 }, permission, Some(2)),
-            change(Setting::Password { user: 0 }, 1, Some(2)),
-            change(Setting::Password { user: 0 }, 2, None),
-        ];
-        let delivery = Attempt {
-            what: String::new(),
-            user: Some((0, current_password(&changes, 0))),
-            is_signed: false,
-            needs: vec![Need::Read(0)],
-            is_allowed: true,
-            since_ns: 3,
-            return_ns: 4,
-        };
-        changes.pop();
-        let history = AccessHistory { changes, attempts: vec![delivery], ..Default::default() };
-        let mut report = access::empty_report();
-        access::check(&history, &mut report);
-        report.checks.retain(|check| check.verdict != Verdict::Legal);
-        report.checks.iter().map(|check| check.name).collect()
-    }
-
-    #[test]
-    fn a_withdrawn_password_does_not_fail_a_delivery() {
-        assert_eq!(failed_checks(READ), [""; 0]);
-    }
-
-    #[test]
-    fn a_delivery_still_needs_its_permission() {
-        assert_eq!(failed_checks(0), [ALLOWED]);
+    /// Returns a time (ns) whose policy is no newer than the one that the member applied to a request at `call_ns`.
+    /// `before` is the result of a [`Actor::catch_up`] just before that request.
+    pub(super) async fn current_since(&self, before: Option<(u64, Dial)>, call_ns: u64) -> u64 {
+        if self.client.is_indirect() {
+            return 0;
+        }
+        if !self.run.capabilities().catches_up_first {
+            let Some((at_ns, dial)) = before else { return 0 };
+            return if self.catch_up().await.is_some_and(|it| it.1 == dial) { at_ns } else { 0 };
+        }
+        let known_ns = self.shared().caught_up_ns.get(&self.member).copied();
+        let at_ns = before.map(|it| it.0).or(known_ns.filter(|ns| *ns <= call_ns)).unwrap_or(0);
+        // A member that knows of authentication stops trusting its policy, as measured by its own clock.
+        let trusted_ns = call_ns.saturating_sub(POLICY_TIMEOUTS * self.run.election_ns());
+        let is_bound = trusted_ns > at_ns
+            && self.is_enforced_since(at_ns)
+            && !self.excuses_clock(at_ns, checks::AUTH_TOKEN_ENDS);
+        if is_bound { trusted_ns } else { at_ns }
     }
 }

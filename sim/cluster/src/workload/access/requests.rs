@@ -130,12 +130,12 @@ impl Actor {
                 vec![Read(slot)],
             ),
         };
-        let (what, call_ns) =
-            (format!("{} (the lease has {leased})", describe(&request)), self.now_ns());
+        let what = format!("{} (the lease has {leased})", describe(&request));
         let is_local = matches!(call, LeaseCall::KeepAlive | LeaseCall::Keys);
         let before = if is_local { self.catch_up().await } else { None };
+        let call_ns = self.now_ns();
         let result = self.send(request).await;
-        let since_ns = if is_local { self.current_since(before).await } else { call_ns };
+        let since_ns = if is_local { self.current_since(before, call_ns).await } else { call_ns };
         // A keep-alive is authorized before its header is read, and reveals no key.
         let policy_ns =
             self.policy_behind(&result).filter(|_| !matches!(call, LeaseCall::KeepAlive));
@@ -156,6 +156,7 @@ impl Actor {
         let (what, needs) =
             (describe(&Request::WatchCreate(request.clone())), || (from..=to).map(Read).collect());
         let before = self.catch_up().await;
+        let call_ns = self.now_ns();
         let session =
             WatchSession::of(self.member, request, self.after(ms.max(100)), self.deadline_ns);
         let (mut client, mut writer, until_ns) =
@@ -185,15 +186,16 @@ impl Actor {
         }
         let reason = client.cancel_reason;
         let result = if reason.is_empty() { Ok(()) } else { Err(Status::aborted(reason)) };
-        self.decided(&what, needs(), self.current_since(before).await, result)
+        self.decided(&what, needs(), self.current_since(before, call_ns).await, result)
     }
 
     /// Reads the member list, which needs a login but no permission. The proxy would list only itself.
     pub(super) async fn list_members(&self, linearizable: bool) -> Result<(), Status> {
-        let call_ns = self.now_ns();
         let before = if linearizable { None } else { self.catch_up().await };
+        let call_ns = self.now_ns();
         let result = self.call_over(Client::channel, pb::MemberListRequest { linearizable }).await;
-        let since_ns = if linearizable { call_ns } else { self.current_since(before).await };
+        let since_ns =
+            if linearizable { call_ns } else { self.current_since(before, call_ns).await };
         self.decided("member list", vec![], since_ns, result).map(drop)
     }
 
@@ -203,7 +205,8 @@ impl Actor {
             return Ok(());
         }
         let before = self.catch_up().await;
+        let call_ns = self.now_ns();
         let (what, result) = self.administer(number).await;
-        self.decided(what, vec![Admin], self.current_since(before).await, result)
+        self.decided(what, vec![Admin], self.current_since(before, call_ns).await, result)
     }
 }

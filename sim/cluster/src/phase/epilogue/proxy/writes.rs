@@ -148,22 +148,23 @@ impl<'r> Writer<'r> {
             .map(|it| it.key)
             .collect();
         self.rig.same("keys of a lease through the proxy", &listed, &attached)?;
+        let refusal = leases.lease_revoke(pb::LeaseRevokeRequest { id }).await.err();
+        let what = "result of a revocation that would delete a key outside the namespace";
+        self.rig.same(what, &refusal.map(|it| it.code()), &Some(tonic::Code::PermissionDenied))?;
+        let outside = pb::DeleteRangeRequest { key: keys.end.clone(), ..Default::default() };
+        self.rig.direct.kv().delete_range(outside).await?;
         leases.lease_revoke(pb::LeaseRevokeRequest { id }).await?;
         keys.refresh(self.rig).await
     }
 
-    /// Takes the next step with a lock or an election. These services ignore the namespace.
+    /// Takes the next step with a lock or an election.
     async fn contend(&self, keys: &mut Keys) -> Checked {
         let (mut locks, mut elections) =
             (LockClient::new(self.line.clone()), ElectionClient::new(self.line.clone()));
-        let (name, lease, value) = (keys.full(b"b/lock"), self.lease, Bytes::from("leader"));
-        let leader =
-            keys.list(&keys::whole(("b/lock/", "b/lock0"))).pop().map(|it| election::LeaderKey {
-                name: name.clone(),
-                key: keys.full(&it.key),
-                rev: it.create_revision,
-                lease,
-            });
+        let (name, lease, value) = (Bytes::from("b/lock"), self.lease, Bytes::from("leader"));
+        let leader = keys.list(&keys::whole(("b/lock/", "b/lock0"))).pop().map(|it| {
+            election::LeaderKey { name: name.clone(), key: it.key, rev: it.create_revision, lease }
+        });
         match (leader, self.rig.below(6)) {
             (None, 0..3) => drop(locks.lock(lock::LockRequest { name, lease }).await?),
             (None, _) => {

@@ -1,4 +1,5 @@
-//! A change to the policy ends exactly those watchers and observers whose user may no longer read their keys.
+//! A change to the policy ends exactly those watchers and observers whose user may no longer read their keys, or
+//! has a new password.
 //!
 //! The streams are idle, so only the change itself can wake them.
 
@@ -114,10 +115,10 @@ impl Tenant {
         let is_overdue = |it: &Status| {
             it.message() == "no message arrived" && actor.is_calm_since(self.began_ns)
         };
-        // A member that learns of a new password by snapshot ends the streams.
-        let may_end = edit.sets_password()
-            && !(actor.run.observer.leader() == Some(actor.member)
-                && actor.is_calm_since(self.began_ns));
+        // The other edits of the password may store the hash that the user has already.
+        let (has_new_password, may_end) =
+            (matches!(edit, Edit::SetPassword(_)), edit.sets_password());
+        let must_end = |range: &Span| has_new_password || must_end(range);
         let mut has_cancelled = false;
         while !streams.watchers.is_empty() {
             let due = streams.watchers.values().find(|it| must_end(it)).cloned();
@@ -129,7 +130,7 @@ impl Tenant {
             }
             let next = streams.next().await.inspect_err(|status| {
                 if let Some(it) = &due {
-                    verify(!is_overdue(status), "a watcher outlived its permission", it);
+                    verify(!is_overdue(status), "a watcher outlived its access", it);
                 }
             })?;
             if let Some(range) = streams.watchers.remove(&next.watch_id) {
@@ -146,7 +147,7 @@ impl Tenant {
         let limit_ns = if must_end(&range) { actor.patience_ns() } else { 1 };
         match actor.client.first(&mut responses, limit_ns).await {
             Err(status) if must_end(&range) => {
-                verify(!is_overdue(&status), "an observer outlived its permission", &range);
+                verify(!is_overdue(&status), "an observer outlived its access", &range);
             }
             Err(status) => verify(
                 may_end || !is_denial(status.message()),
