@@ -17,7 +17,7 @@ const PROBES: [&str; 3] = [
 ];
 
 /// The former name of each renamed scenario, and its file stem now.
-const SCENARIOS: [(&str, &str); 12] = [
+const SCENARIOS: [(&str, &str); 11] = [
     ("faults/after-upkeep", "crash-after-maintenance"),
     ("faults/cuts", "partition-shapes"),
     ("faults/lives", "crashes-and-shutdowns"),
@@ -26,7 +26,6 @@ const SCENARIOS: [(&str, &str); 12] = [
     ("faults/snapshot-over-broken-ways", "snapshot-resumed"),
     ("faults/swallowed-and-read-back", "lost-write-read-back"),
     ("faults/wiped-unheard-founder", "wiped-unrecorded-founder"),
-    ("open/swallowed-without-witness", "lost-write-without-witness"),
     ("swarm/hasty", "fast-elections"),
     ("swarm/tight", "tiny-queues"),
     ("traffic/impatience", "timeouts-and-cancels"),

@@ -167,11 +167,21 @@ pub struct Flags {
     /// History to retain: hours or a duration such as 30m (periodic), or a revision count; 0 disables auto compaction
     #[arg(long, env = "ETCD_AUTO_COMPACTION_RETENTION", default_value = "0", value_name = "TIME")]
     auto_compaction_retention: String,
-    /// Verify each WAL write by reading it back before acknowledging it, for disks that lose writes (not in etcd)
-    #[arg(long, env = "ETCD_WAL_READ_BACK", action = ArgAction::Set, default_value = "false")]
+    /// Verify each WAL write by reading it back before acknowledging it (not in etcd)
+    #[arg(long, env = "ETCD_WAL_READ_BACK", action = ArgAction::Set, default_value = "true")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
     wal_read_back: bool,
+    /// Found a cluster, or start a restored one, once a quorum of its members has answered instead of all (not in etcd)
+    #[arg(long, env = "ETCD_FOUND_WITH_QUORUM", action = ArgAction::Set, default_value = "false")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
+    found_with_quorum: bool,
+    /// Keep revisions consecutive after a restore or --force-new-cluster, although clients may have seen them (not in etcd)
+    #[arg(long, env = "ETCD_REUSE_REVISIONS", action = ArgAction::Set, default_value = "false")]
+    #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(value_parser = BoolishValueParser::new(), value_name = "BOOL")]
+    reuse_revisions: bool,
     /// Disable fsync, for tests only; a power failure can corrupt the WAL and the state
     #[arg(long, env = "ETCD_UNSAFE_NO_FSYNC", action = ArgAction::Set, default_value = "false")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "true")]

@@ -4,6 +4,7 @@
 //! member starts, and `driver` opens the WAL and the store, queries the peers and repairs any damage. Only then are
 //! clients served; the peer and metrics ports respond from the start.
 
+mod birth_stamp;
 mod contents;
 mod data_dir;
 mod driver;
@@ -211,7 +212,7 @@ async fn begin(
     let ballast = Ballast::open(&*platform.disk, config.limits.ballast_bytes as u64);
     let ballast = Arc::new(ballast.map_err(Fatal::io("open the ballast file"))?);
     platform.disk = Arc::new(BallastDisk::new(platform.disk, ballast.clone()));
-    let port = Arc::new(PeerPort::new(platform.clock.clone()));
+    let port = Arc::new(PeerPort::new(platform.clone()));
     serve_peers(peer, port.clone(), &platform, &tasks);
     let metrics = Arc::new(Metrics::default());
     let driver = driver.insert(Driver::new(Host { config, platform, port, metrics, pages }));
@@ -282,7 +283,9 @@ async fn start(
     ballast.reserve(&platform.disk).await?;
     let witnesses = members.iter().filter(|member| !member.is_learner && member.id != own);
     let witnesses = witnesses.map(|member| member.id).collect();
+    let is_restored = restore::asks_for_new_revisions(&*platform.disk).await?;
     let components = Components {
+        is_restored,
         config,
         auth,
         platform,

@@ -38,9 +38,9 @@ status prints a summary of FILE, which is a snapshot in the format of `etcdctl s
 etcd 3.4 to 3.6.
 
 restore creates a data directory from FILE. Run it once for each member of the new cluster, with that member's own
---name and --data-dir, then start each member with the same flags. With --bump-revision, the store starts N revisions
-later and without history, so that clients that saw newer revisions than FILE holds notice the gap. N must exceed the
-number of revisions written since the snapshot. --drop-auth omits the users and roles, which disables authentication.";
+--name and --data-dir, then start each member with the same flags. New revisions then lie beyond any that clients
+may have seen, unless --reuse-revisions is set. With --bump-revision, the store instead starts N revisions later and
+without history, as with etcdutl. --drop-auth omits the users and roles, which disables authentication.";
 
 /// The notice printed after a successful restore.
 const SAME_IDS: &str = "\
@@ -108,7 +108,8 @@ pub fn run(
                     "{shown}: already holds etcd data: restore into an empty directory"
                 ));
             }
-            let said = restore(reader, &flags).map_err(|error| format!("{path}: {error}"))?;
+            let said = restore(reader, &flags, *bump_revision > 0)
+                .map_err(|error| format!("{path}: {error}"))?;
             crate::adopt::keep_etcd_out(&data_dir);
             Ok(format!("{said}\n{SAME_IDS}"))
         }
@@ -201,9 +202,11 @@ fn open(path: &str, waived: SkippedChecks) -> Result<Reader<Disk>, String> {
 }
 
 /// Creates the data directory of the member that `flags` describe from a snapshot.
-fn restore(reader: Reader<Disk>, flags: &flags::Flags) -> Result<String, String> {
+fn restore(reader: Reader<Disk>, flags: &flags::Flags, is_bumped: bool) -> Result<String, String> {
     flags.refuse_discovery()?;
-    let config = flags.config().map_err(|error| error.to_string())?;
+    let mut config = flags.config().map_err(|error| error.to_string())?;
+    // The operator has chosen the next revision.
+    config.limits.reuses_revisions |= is_bumped;
     let identity = config.identity().map_err(|error| error.to_string())?;
     let (target, revision) = (Target::lock(flags)?, reader.summary().revision);
     target.import(reader, identity.cluster_id, |chunks| {

@@ -57,6 +57,8 @@ checks! {
     MUST_REFUSE: "operator.refused", Response, "an action is refused where the manual says so";
     /// A restored, forced, salvaged, repaired or moved member serves its source's keys, history, leases, users and alarms.
     SAME_CONTENTS: "operator.same_contents", Response, "a copy serves what its source did";
+    /// After a restore or a force, new revisions lie beyond those that clients have seen.
+    NEW_REVISIONS: "operator.new_revisions", Response, "a revision has one meaning";
     /// If no member serves, `--force-new-cluster` or `--salvage` brings one back.
     RECOVERABLE: "operator.recoverable", Unavailability, "the operator has a way out";
     /// Beside an arbiter, a leader reports in `Status` that it has the only reachable copy of the keys.

@@ -49,7 +49,7 @@ settings! {
         /// Old WAL segments that are kept for recycling.
         wal_spare_segments: T::Number = limit(0, 8),
         /// 1: read every WAL sync back from the disk; 0: only those with a new term or vote.
-        wal_read_back: T::Number = choice(0..=1, 0, Spread::Wide),
+        wal_read_back: T::Number = choice(0..=1, 1, Spread::Wide),
         /// Maximum number of records that one step of a compaction removes.
         compaction_step: T::Number = limit(1, 1000),
         /// Maximum size of a snapshot chunk.

@@ -21,6 +21,7 @@ mod proposable;
 mod rejected;
 mod request;
 mod response;
+mod revision_skip;
 
 pub use auth::{AuthChange, AuthError, Login, PasswordHash, Permission};
 pub use codec::{CommandDecodeError, VERSION};
@@ -39,6 +40,7 @@ pub use request::{
 pub use response::{
     Applied, DeleteRangeResponse, KeyValue, PutResponse, RangeResponse, ResponseOp, TxnResponse,
 };
+pub use revision_skip::RevisionSkip;
 
 /// The decoded payload of a Raft log entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,6 +115,8 @@ pub enum Body {
     Auth(AuthChange),
     /// Registers a simple token.
     Login(Login),
+    /// Publishes the first lineage marker of a history that may lack acknowledged writes, and skips their revisions.
+    NewHistory(Attributes, RevisionSkip),
 }
 
 impl Body {
@@ -155,6 +159,7 @@ impl Body {
             | Body::Member(_)
             | Body::Corruption(_)
             | Body::Auth(_)
+            | Body::NewHistory(..)
             | Body::Login(_) => false,
         }
     }

@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use bytes::Bytes;
 use mettle_platform::BoxFuture;
 use tokio::sync::mpsc;
 
@@ -89,7 +88,6 @@ expose! {
             writer: mpsc::UnboundedSender<wal_writer::Job>,
             applier: mpsc::UnboundedSender<applier::Job>
         ) -> Self;
-        fn resume_markers(self: &mut Self, markers: Vec<Lineage>);
         fn run_boxed(self: Self, inbox: mpsc::Receiver<Event>) -> BoxFuture<'static, Result<(), Fatal>>
             = Box::pin(self.run(inbox));
     }
@@ -112,9 +110,6 @@ expose! {
     }
     HubInternals for Hub {
         fn revoke(self: &mut Self, stream: StreamId, check: impl Fn(&KeyRange) -> Result<(), AuthError>);
-    }
-    LineageInternals for Lineage {
-        fn force(self: &mut Self, term: u64, index: u64, nonce: u64, commit: u64) -> Bytes;
     }
     MemberKindInternals for MemberKind {
         fn rules(self: Self) -> &'static KindRules;

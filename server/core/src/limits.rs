@@ -141,6 +141,12 @@ pub struct Limits {
     pub wal_spare_segments: usize,
     /// Whether each WAL fsync is verified by reading the data back from the disk before it is acknowledged.
     pub wal_reads_back: bool,
+    /// Whether a power loss leaves each sector old or new. Only then can an only voter tell rot from a torn write.
+    pub has_atomic_sectors: bool,
+    /// Whether a quorum of the initial members may found a cluster, or start a restored one, without the others.
+    pub founds_with_quorum: bool,
+    /// Whether revisions stay consecutive after a step that may have discarded writes, as in etcd.
+    pub reuses_revisions: bool,
     /// Interval between two scrub passes over the store and the WAL.
     pub scrub_after: Duration,
     /// How long log entries are kept for an unreachable peer.
@@ -161,7 +167,7 @@ pub struct Limits {
     pub follower_commit: bool,
     /// Whether this member is a learner that is never promoted.
     pub is_read_replica: bool,
-    /// Maximum bytes of log that an arbiter keeps for a data member that lags.
+    /// Bytes of log that an arbiter keeps for a data member that lags, before it raises the NOSPACE alarm.
     pub arbiter_log_bytes: usize,
     /// The store's limits.
     pub store: StoreLimits,
@@ -189,7 +195,10 @@ impl Default for Limits {
             answers_bytes: 256 << 20,
             pages_percent: 20,
             ballast_bytes: 16 << 20,
-            wal_reads_back: false,
+            wal_reads_back: true,
+            has_atomic_sectors: true,
+            founds_with_quorum: false,
+            reuses_revisions: false,
             wal_batch_bytes: 512 << 10,
             wal_buffer_bytes: 1 << 20,
             wal_spare_segments: 8,
@@ -200,7 +209,7 @@ impl Default for Limits {
             checks: CorruptionChecks::default(),
             follower_commit: true,
             is_read_replica: false,
-            arbiter_log_bytes: 16 << 20,
+            arbiter_log_bytes: 128 << 20,
             store: StoreLimits::default(),
             watch: WatchLimits::default(),
         }

@@ -3,7 +3,7 @@
 mod unreadable;
 
 pub use mettle_platform::{
-    BoxFuture, Clock, Disk, Elapsed, Entropy, File, Listener, Net, Open, Platform, Sleep,
+    BoxFuture, Clock, Disk, Elapsed, Entropy, File, Listener, Net, Open, Platform, Sleep, Space,
     StateFile, Stream, Timer, TlsSession, blocking, briefly, reading, storing, timeout,
 };
 pub use unreadable::Unreadable;

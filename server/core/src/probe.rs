@@ -9,7 +9,6 @@ pub use tests::reached;
 /// The ids of all probes, sorted. `probe!` rejects any other probe at compile time.
 pub const NAMES: &[&str] = &[
     "append left out, storage is behind",
-    "arbiter discards entries that a data member lacks",
     "batch leaves too much unstored",
     "block of the state file is not what it was",
     "bytes damaged between members",

@@ -31,6 +31,7 @@ pub enum When {
     ForceIsMistake,
     ReadingData,
     DirectoryIsMisplaced,
+    DirectoryWasMoved,
     SetAsideIsFull,
     RoleFlagIsWrong,
     ChangingRole,
@@ -55,6 +56,7 @@ pub enum Step {
     CorrectFlags,
     SaveSnapshot,
     ReturnDirectory,
+    RemoveStamp,
     EmptySetAside,
     SetArbiter(bool),
     RemoveThis,
@@ -80,7 +82,7 @@ pub enum Discards {
 
 use Step::{
     AddOthers, AddThis, CorrectFlags, DropForce, EmptySetAside, ForceNewest, ForceThis, MountWal,
-    MoveAway, RemoveThis, Restart, Restore, ReturnDirectory, SaveSnapshot, SetArbiter,
+    MoveAway, RemoveStamp, RemoveThis, Restart, Restore, ReturnDirectory, SaveSnapshot, SetArbiter,
     StartExisting, StartPeers, StopAll, StopThis, UpdateUrl,
 };
 
@@ -106,6 +108,7 @@ pub const USE_EXISTING: Remedy = harmless(When::ClusterRuns, &[AddThis, StartExi
 pub const DROP_FORCE: Remedy = harmless(When::ForceIsMistake, &[DropForce]);
 pub const READ_DATA: Remedy = harmless(When::ReadingData, &[SaveSnapshot]);
 pub const RETURN_DIRECTORY: Remedy = harmless(When::DirectoryIsMisplaced, &[ReturnDirectory]);
+pub const KEEP_MOVED: Remedy = harmless(When::DirectoryWasMoved, &[RemoveStamp, Restart]);
 pub const EMPTY_SET_ASIDE: Remedy = harmless(When::SetAsideIsFull, &[EmptySetAside]);
 pub const DROP_ARBITER: Remedy = harmless(When::RoleFlagIsWrong, &[SetArbiter(false)]);
 pub const JOIN_REPLACEMENT: Remedy = join(When::ClusterWasReplaced);
@@ -209,6 +212,7 @@ impl When {
             When::ForceIsMistake => "If --force-new-cluster is set by mistake",
             When::ReadingData => "To read this member's data only",
             When::DirectoryIsMisplaced => "If the data directory is from another machine",
+            When::DirectoryWasMoved => "If it was copied after the member last ran",
             When::SetAsideIsFull => "To make room",
             When::RoleFlagIsWrong => "If only the flag is wrong",
             When::ChangingRole => "To change its role, if the other members serve",
@@ -258,6 +262,7 @@ impl Step {
             }
             SaveSnapshot => "run `mettled snapshot save`, and restore that file elsewhere",
             ReturnDirectory => "start it on that machine, with the files of any --wal-dir",
+            RemoveStamp => "delete the file `birth` beside the WAL segments",
             EmptySetAside => "move the subdirectories of set-aside/ out of the data directory",
             SetArbiter(true) => "start this member with --arbiter",
             SetArbiter(false) => "start this member without --arbiter",

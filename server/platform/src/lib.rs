@@ -103,6 +103,14 @@ pub trait Disk: Send + Sync + 'static {
     fn sync_dir<'a>(&'a self, dir: &'a str) -> BoxFuture<'a, io::Result<()>>;
     /// Locks the data directory until the process exits. Fails with `WouldBlock` if another process holds the lock.
     fn lock(&self) -> BoxFuture<'_, io::Result<()>>;
+    /// Returns when a file was created, if the file system records that. A copy of the file has another time.
+    fn birth<'a>(&'a self, _path: &'a str) -> BoxFuture<'a, Option<SystemTime>> {
+        Box::pin(std::future::ready(None))
+    }
+    /// Returns the space of the data directory's file system, if it is known.
+    fn space(&self) -> BoxFuture<'_, Option<Space>> {
+        Box::pin(std::future::ready(None))
+    }
     /// Opens or creates a file with the synchronous API.
     fn state_file(&self, path: &str) -> io::Result<Box<dyn StateFile>>;
     /// Runs synchronous storage work, and completes once the work's I/O time has elapsed.
@@ -128,6 +136,15 @@ pub trait Disk: Send + Sync + 'static {
     ///
     /// Prefer [`reading`], which returns a value.
     fn read(&self, work: Box<dyn FnOnce() + Send>) -> BoxFuture<'static, ()>;
+}
+
+/// The size of a file system, in bytes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Space {
+    /// All of it.
+    pub total: u64,
+    /// The part that this process can still use.
+    pub free: u64,
 }
 
 /// How to open a file.

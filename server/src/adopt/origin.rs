@@ -69,7 +69,7 @@ pub(super) fn check(last: LastState) -> Result<Origin, String> {
     let founders = members.into_iter().map(|(id, member)| record(id, member));
     let founders = founders.collect::<Result<_, String>>()?;
     let pending = pending.into_iter().map(body).collect::<Result<_, String>>()?;
-    Ok(Origin { identity, founders, term, pending })
+    Ok(Origin { identity, founders, term, pending, is_backup: is_restored })
 }
 
 fn record(id: u64, member: Member) -> Result<MemberRecord, String> {

@@ -71,6 +71,8 @@ impl Flags {
             limits: Limits {
                 client_streams: or_default(self.max_concurrent_streams, u32::MAX),
                 wal_reads_back: self.wal_read_back,
+                founds_with_quorum: self.found_with_quorum,
+                reuses_revisions: self.reuse_revisions,
                 checks: self.checks.asked(),
                 follower_commit: self.follower_commit,
                 is_read_replica: self.read_replica,

@@ -40,6 +40,7 @@ pub(super) async fn list(platform: &Platform, limits: StoreLimits) -> Result<Fil
         owner: wal::owner(&**disk).await.map_err(Fatal::io("read the WAL header"))?,
         has_log: !log_paths(disk).await?.is_empty(),
         has_state: has(STATE_FILE),
+        is_copy: super::birth_stamp::is_copied(&**disk).await,
         free_slot: if has(SET_ASIDE) { free_slot(disk).await? } else { Some(1) },
     };
     // Without a WAL, the state file proves nothing: it may be a copy from another member.

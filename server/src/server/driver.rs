@@ -4,10 +4,11 @@ mod local_store;
 mod peers;
 
 use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use mettle_core::config::Config;
+use mettle_core::config::{Config, host};
 use mettle_core::consensus::types::{HardState, Index, SafetyViolation};
 use mettle_core::identity::{BootId, Identity};
 use mettle_core::internal::{
@@ -31,10 +32,13 @@ use super::startup::{
     StateFault,
 };
 use super::storage::{Opened, begin_log};
-use super::{contents, data_dir};
+use super::{birth_stamp, contents, data_dir};
 use crate::api::MetricsService;
 use crate::probe;
 use crate::probe::{Fact, fact};
+
+/// For how many election timeouts an only initial member listens before it founds a cluster.
+const FOUNDING_TIMEOUTS: u32 = 5;
 
 /// Why [`Driver::run`] has returned.
 pub(super) enum Outcome {
@@ -75,11 +79,25 @@ pub(super) struct Driver {
     round: (usize, Instant),
 }
 
+fn is_loopback(host: &str) -> bool {
+    host == "localhost"
+        || host.trim_matches(['[', ']']).parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
 /// Summarises the configuration for the startup decision.
 pub(super) fn flags(config: &Config, random: u64) -> Flags {
     let others = config.initial_cluster.iter().filter(|it| it.name != config.name);
     let listens = !config.listen_peer.is_empty();
+    let founds_with_quorum = config.limits.founds_with_quorum;
+    let is_remote = |url: &String| !is_loopback(&host(url));
+    let waits = listens && !founds_with_quorum && config.own_peer_urls().iter().any(is_remote);
     Flags {
+        founding_wait: if waits {
+            FOUNDING_TIMEOUTS * config.election_timeout
+        } else {
+            Duration::ZERO
+        },
+        founds_with_quorum,
         urls: config.own_peer_urls(),
         names_url: config.own_peer_url().is_some(),
         other_urls: others.flat_map(|it| it.peer_urls.clone()).collect(),
@@ -281,7 +299,10 @@ impl Driver {
             }
         }
         let opened = self.opened.as_mut().expect("a member boots only from sound storage");
-        opened.boot(how, founders, &self.host.platform).await
+        let Host { config, platform, .. } = &self.host;
+        let boot = opened.boot(how, founders, config, platform).await?;
+        birth_stamp::renew(&*platform.disk).await?;
+        Ok(boot)
     }
 
     async fn begin_log(&self, boot: BootId, start: Position) -> Result<(), Fatal> {
@@ -292,6 +313,7 @@ impl Driver {
         let (vote, index) = (self.identity.member_id, start.index);
         let hard_state = HardState { term: start.term, vote, commit: index };
         begin_log(config, platform, self.identity, boot, hard_state).await?;
+        birth_stamp::renew(&*platform.disk).await?;
         probe!("member rejoined with a new incarnation");
         tracing::warn!(life = %boot, index, "rejoined the cluster with a new incarnation");
         Ok(())

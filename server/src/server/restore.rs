@@ -15,13 +15,21 @@ use mettle_core::node::Fatal;
 use mettle_core::node::membership::initial_members::founders;
 use mettle_core::node::membership::members_file::MembersFile;
 use mettle_core::node::storage::snapshot::{self, STATE_FILE, STATE_FILE_NEW};
-use mettle_core::platform::{Open, Platform, blocking};
+use mettle_core::platform::{Disk, Open, Platform, blocking};
 use mettle_core::wal;
 use tokio::sync::mpsc;
 
 use super::data_dir;
 use super::startup::{Phase, Record};
 use super::storage::{begin_log, open_log};
+
+/// An empty file that makes the restored cluster's first leader skip the revisions that clients may have seen.
+const NEW_REVISIONS: &str = "revisions.new";
+
+pub(super) async fn asks_for_new_revisions(disk: &dyn Disk) -> Result<bool, Fatal> {
+    let names = disk.list("").await.map_err(Fatal::io("list the data directory"))?;
+    Ok(names.iter().any(|name| name == NEW_REVISIONS))
+}
 
 /// The identity and cluster metadata of a restored member.
 #[derive(Debug)]
@@ -34,6 +42,8 @@ pub struct Origin {
     pub term: u64,
     /// Requests in the source's WAL that follow the imported store. Allowed only for a single-member cluster.
     pub pending: Vec<Body>,
+    /// Whether the store is a backup, and so may lack writes that clients have seen.
+    pub is_backup: bool,
 }
 
 /// Writes the store and the WAL of the member that `config` describes. `chunks` come from a
@@ -47,7 +57,13 @@ pub async fn restore(
     chunks: mpsc::Receiver<Bytes>,
 ) -> Result<(), Fatal> {
     let identity = config.identity()?;
-    let origin = Origin { identity, founders: founders(config), term: 0, pending: Vec::new() };
+    let origin = Origin {
+        identity,
+        founders: founders(config),
+        term: 0,
+        pending: Vec::new(),
+        is_backup: true,
+    };
     restore_as(config, platform, origin, chunks).await.map(drop)
 }
 
@@ -62,7 +78,7 @@ pub async fn restore_as(
     origin: Origin,
     chunks: mpsc::Receiver<Bytes>,
 ) -> Result<bool, Fatal> {
-    let Origin { identity, founders, term: last_term, pending } = origin;
+    let Origin { identity, founders, term: last_term, pending, is_backup } = origin;
     // No flags could start that directory.
     if founders.len() == 1 && !config.kind().rules().is_copy {
         return Err(ConfigError::ArbiterAlone.into());
@@ -85,6 +101,10 @@ pub async fn restore_as(
         snapshot::remove_if_there(disk, STATE_FILE_NEW).await?;
         return Ok(false);
     };
+    if is_backup && !config.limits.reuses_revisions {
+        let create = async { disk.open(NEW_REVISIONS, Open::Truncate).await?.sync_data().await };
+        create.await.map_err(Fatal::io(format!("write {NEW_REVISIONS}")))?;
+    }
     snapshot::put_in_place(disk).await?;
     let life = BootId { incarnation: platform.entropy.next_u64().max(1), boot: 1 };
     let initial = HardState { term, vote: 0, commit: index };

@@ -23,7 +23,7 @@ use mettle_core::node::lease::lessor;
 use mettle_core::node::membership::bootstrap;
 use mettle_core::node::metrics::Metrics;
 use mettle_core::node::storage::ballast::Ballast;
-use mettle_core::node::storage::{applier, auto_compaction, wal_writer};
+use mettle_core::node::storage::{applier, auto_compaction, space_alarm, wal_writer};
 use mettle_core::node::{CorruptionReports, Handle, NodeStatus, Tasks, watch_sync};
 use mettle_core::peer::{
     ByteBudget, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Peers, Traffic,
@@ -53,6 +53,8 @@ pub(super) struct Components {
     pub(super) inbox: mpsc::Sender<Event>,
     pub(super) members: Vec<MemberRecord>,
     pub(super) founders: Vec<MemberRecord>,
+    /// Whether a restore has asked for new revisions.
+    pub(super) is_restored: bool,
 }
 
 /// A member whose background tasks are running.
@@ -136,7 +138,7 @@ impl Running {
         tasks.spawn("applier", applier::run(shared.clone(), applier_jobs, tasks.clone()));
         let mut event_loop =
             EventLoop::new(core, shared, peers, components.allowance, writer, applier);
-        event_loop.resume_markers(markers);
+        event_loop.resume_markers(markers, components.is_restored);
         Running { tasks, event_loop, handle, drain: Drain::new(is_endless) }
     }
 
@@ -174,6 +176,7 @@ impl Running {
             pages.open(&self.handle, &calls);
         }
         self.tasks.spawn_lasting("compactor", auto_compaction::run(self.handle.clone()));
+        self.tasks.spawn("space alarm", space_alarm::run(self.handle.clone()));
         self.tasks.spawn_lasting("scrubber", scrub::run(self.handle.shared().clone()));
         self.tasks.spawn_lasting("watch sync", watch_sync::run(self.handle.clone()));
         self.tasks.spawn("attribute publisher", ok(publish(self.handle.clone(), caught_up)));

@@ -18,6 +18,7 @@ mod record;
 mod repair;
 mod used;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use mettle_core::command::MemberRecord;
@@ -33,6 +34,7 @@ pub(super) use self::event::{
     Contents, Data, Event, Failure, Files, Flags, Misfit, Part, Reply, Round, Snapshot,
 };
 use self::peers::Peers;
+pub(super) use self::peers::{are_same_urls, owner_of};
 pub(super) use self::record::{Marker, Phase, Record, StateFault};
 use crate::planted;
 
@@ -56,6 +58,8 @@ pub(super) struct Startup {
     rejoin: Option<BootId>,
     /// The boot under which the member takes part in Raft, once it does.
     running: Option<BootId>,
+    /// The ids that this member took from a list, and that a peer has then reported as removed.
+    removed_ids: BTreeSet<NodeId>,
     has_scrubbed: bool,
     /// A repair waits for room in `set-aside/`.
     needs_room: bool,
@@ -74,6 +78,7 @@ impl Startup {
             peers: Peers::default(),
             rejoin: None,
             running: None,
+            removed_ids: BTreeSet::new(),
             has_scrubbed: false,
             needs_room: false,
             effects: Vec::new(),
@@ -184,8 +189,11 @@ impl Startup {
         let is_current = round.data.is_some();
         self.report_other_clusters(&round.callers);
         let keeps_replies = self.record.phase == Phase::Blank;
-        self.peers.note(round, keeps_replies, self.flags.election_timeout);
+        self.peers.note(round, keeps_replies);
         self.note_objection();
+        if self.running.is_none() && self.has_taken_an_address() {
+            return self.exit(Exit::AddressTaken);
+        }
         if self.running.is_some() {
             self.watch_callers(is_current);
         } else if matches!(self.record.phase, Phase::Blank | Phase::Erasing)

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use mettle_core::command::{
     Body, Command, Header, Lineage, MemberChange, MemberChangeKind, MemberRecord, ProposalId,
+    RevisionSkip,
 };
 use mettle_core::config::Config;
 use mettle_core::consensus::types::{
@@ -13,12 +14,11 @@ use mettle_core::consensus::types::{
 };
 use mettle_core::consensus::{self, Core};
 use mettle_core::identity::{BootId, Identity};
-use mettle_core::internal::{
-    AdvertisedStateInternals as _, CoreInternals as _, LineageInternals as _,
-};
+use mettle_core::internal::{AdvertisedStateInternals as _, CoreInternals as _};
 use mettle_core::mvcc::Store;
 use mettle_core::node::integrity::markers_in;
 use mettle_core::node::membership::initial_members;
+use mettle_core::node::membership::members_file::MembersFile;
 use mettle_core::node::{Fatal, storage::sim_report, storage::snapshot};
 use mettle_core::peer::{
     AdvertisedState, BootState, FirstIncarnations, History, KnownPeers, PeerRegistry, Position,
@@ -81,6 +81,7 @@ impl Opened {
         &mut self,
         how: Boot,
         founders: &[MemberRecord],
+        config: &Config,
         platform: &Platform,
     ) -> Result<BootId, Fatal> {
         self.assume(founders);
@@ -88,7 +89,8 @@ impl Opened {
             Boot::First { delay } => self.delay = delay,
             Boot::Again => {}
             Boot::Force { former, own } => {
-                self.force(former, own, platform.entropy.next_u64()).await?;
+                let skip = (!config.limits.reuses_revisions).then(|| RevisionSkip::new(platform));
+                self.force(former, own, platform.entropy.next_u64(), skip).await?;
             }
             Boot::Resume { floor, term, .. } => self.resume(floor, term).await?,
         }
@@ -116,6 +118,7 @@ impl Opened {
         members: Vec<MemberRecord>,
         record: MemberRecord,
         nonce: u64,
+        skip: Option<RevisionSkip>,
     ) -> Result<(), Fatal> {
         let own = record.id;
         let change = (members.len() > 1).then(|| {
@@ -124,7 +127,7 @@ impl Opened {
         });
         let (term, index) = (self.stored.hard_state.term + 1, self.last_index() + 1);
         let History { mut lineage, committed, .. } = self.history();
-        let marker = lineage.force(term, index, nonce, committed.index);
+        let marker = lineage.force(term, index, nonce, committed.index, skip);
         let mut entries = vec![Entry { index, term, payload: Payload::Command(marker) }];
         entries.extend(change.map(|change| {
             let id = ProposalId { member: Lineage::SLOT, boot: term, sequence: 2 };
@@ -244,7 +247,12 @@ pub(super) async fn open_log(
     // A follower writes each message as one batch. A leader with smaller batches would lag behind the commit index.
     let message_bytes = config.limits.append_bytes;
     let message_bytes = if planted!("wal_batch_below_append_size") { 0 } else { message_bytes };
+    // With several voters, a peer has what a torn write seems to have lost, and a wrong alarm could cost the quorum.
+    let listed = MembersFile::read(&*platform.disk).await.unwrap_or_default().members;
+    let is_only_voter =
+        listed.iter().filter(|it| !it.is_learner).map(|it| it.id).eq([identity.member_id]);
     let options = wal::Options {
+        rejects_rot: is_only_voter && config.limits.has_atomic_sectors,
         segment_bytes: config.wal_segment_bytes,
         batch_bytes: config.limits.wal_batch_bytes.max(message_bytes),
         buffer_bytes: config.limits.wal_buffer_bytes,

@@ -77,9 +77,7 @@ pub const LIMITS: &[(&str, Drawn)] = &[
         }),
     ),
     ("bound-waiting-proposals", Key("waiting_proposals")),
-    // An entry that the arbiter discards may be left on a single disk, whose loss would lose acknowledged writes.
-    // `docs/reference/exclusions.md` declares this.
-    ("bound-arbiter-log-bytes", Within(|spec| keeps_disks(spec).then_some((KIB, 16 * KIB)))),
+    ("bound-arbiter-log-bytes", Never("its alarm refuses the writes of every workload")),
     ("bound-unapplied-bytes", Key("unapplied_bytes")),
     ("bound-inbox-events", Key("inbox_events")),
     ("bound-turn-events", Key("turn_events")),
@@ -139,7 +137,6 @@ pub const PROBES: &[(&str, &str)] = &[
     ("max-txn-ops", "etcdserver: too many operations in txn request"),
     ("max-request-bytes", "etcdserver: request is too large"),
     ("bound-slow-client-seconds", "refused a request that came too slowly"),
-    ("bound-arbiter-log-bytes", "arbiter discards entries that a data member lacks"),
     ("bound-unapplied-bytes", "append left out, storage is behind"),
     ("bound-inbox-events", "event loop found its inbox full"),
     ("bound-turn-events", "event loop took a full turn"),
@@ -188,11 +185,4 @@ fn concurrent_calls(spec: &RunSpec) -> Option<u64> {
 /// Returns room for the calls that faults add to the workload's. Triggers can make any of them overlap.
 fn calls_of_faults(spec: &RunSpec) -> u64 {
     spec.actions.iter().map(|planned| u64::from(planned.action.concurrent_calls())).sum()
-}
-
-/// Returns whether every member keeps its data and its place in the cluster.
-fn keeps_disks(spec: &RunSpec) -> bool {
-    !spec.has_maintenance()
-        && !spec.replaces_members()
-        && !spec.actions.iter().any(|it| it.action.damages())
 }

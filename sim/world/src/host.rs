@@ -22,10 +22,8 @@ pub fn peer_url(member: Member) -> String {
 /// Returns the client URL that `member` advertises in the given incarnation. It alternates between two forms, so that
 /// most restarts change it. Simulated clients do not use it.
 pub fn client_url(member: Member, life: u64) -> String {
-    match life % 2 {
-        0 => format!("http://{member}.test:{CLIENT_PORT}"),
-        _ => format!("http://{}:{CLIENT_PORT}", Host::Member(member).ip()),
-    }
+    let end = if life.is_multiple_of(2) { "/" } else { "" };
+    format!("http://{}:{CLIENT_PORT}{end}", Host::Member(member).ip())
 }
 
 /// Peer port of a member whose peer URL was updated.

@@ -16,10 +16,6 @@ excuses! {
     LATE_NOTICE: "late_notice", Own, During, ["service.stream"],
     test "sim/cluster/src/verdict/late_streams.rs" only_the_stream_that_was_not_read_may_end_late;
 
-    /// The arbiter leads, and a data member may have missed more writes than an arbiter's log keeps.
-    BEHIND_ARBITER: "behind_arbiter", Any, During, ["service."],
-    test "sim/cluster/src/verdict/availability.rs" only_an_arbiter_that_has_overflowed_may_block_its_term;
-
     /// A run whose election timeout is below ten round trips, against etcd's tuning guide.
     SLOW_NETWORK: "slow_network", Any, During, ["service."],
     test "sim/cluster/src/verdict/availability.rs" ten_round_trips_are_enough_for_an_election;

@@ -73,6 +73,9 @@ pub struct MembersResponse {
     /// Whether the responder can apply auth commands.
     #[prost(bool, tag = "2")]
     pub supports_auth: bool,
+    /// The names and client URLs that the members have published, checksummed.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub published: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct StateRequest {

@@ -33,6 +33,7 @@ pub(super) fn authorize(
         // Not checked here: members propose these commands themselves. Membership changes are authorized only in the
         // API, because Raft acts on them before they are applied.
         Body::Publish(_)
+        | Body::NewHistory(..)
         | Body::Rejoin(_)
         | Body::Audit(_)
         | Body::LeaseExpire(_)

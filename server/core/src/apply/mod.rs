@@ -306,6 +306,11 @@ fn apply_body(writer: &mut Writer<'_>, body: &Body, term: Term) -> ApplyResult<A
             writer.publish(attributes);
             Ok(Applied::Publish(()))
         }
+        Body::NewHistory(marker, skip) => {
+            writer.publish(marker);
+            writer.skip_revisions(*skip);
+            Ok(Applied::Publish(()))
+        }
         Body::Rejoin(rejoin) => {
             writer.rejoin(*rejoin);
             probe!("rejoin applied");

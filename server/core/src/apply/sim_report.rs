@@ -54,7 +54,7 @@ fn row(it: &Attributes) -> (u64, u64, u32) {
 
 fn command(body: &Body) -> TableCommand {
     match body {
-        Body::Publish(it) => TableCommand::Publish(it.member, row(it)),
+        Body::Publish(it) | Body::NewHistory(it, _) => TableCommand::Publish(it.member, row(it)),
         Body::Rejoin(it) => TableCommand::Rejoin(it.member, (it.life.incarnation, it.life.boot)),
         Body::Login(it) => TableCommand::LogIn(checksum(&it.user)),
         Body::Auth(AuthChange::DeleteUser { user } | AuthChange::ChangePassword { user, .. }) => {
@@ -105,6 +105,7 @@ fn tables(writer: &Writer<'_>, entry: &DecodedEntry, command: &TableCommand) -> 
     if !matches!(entry, DecodedEntry::Command(it) if it.body.concerns_keys()) {
         tables.attributes =
             memory.cluster.published.iter().map(|(id, it)| (*id, row(it))).collect();
+        tables.attributes.remove(&crate::command::RevisionSkip::SLOT);
         tables.removed.clone_from(&memory.cluster.members.removed);
         tables.tokens = memory.auth.logins().map(|(index, user)| (index, checksum(user))).collect();
     }

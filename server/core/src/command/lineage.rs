@@ -4,7 +4,8 @@
 //! `--force-new-cluster`, two leaders may use the same term for different entries. So each leader begins its term with
 //! a *marker*: an entry with a random nonce and the nonces of earlier leaders.
 //!
-//! A marker is a [`Body::Publish`] for a reserved member id, so earlier releases apply and store it unchanged.
+//! A marker is a [`Body::Publish`] for a reserved member id, so earlier releases apply and store it unchanged. Only
+//! one that skips revisions is a [`Body::NewHistory`].
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -12,7 +13,7 @@ use std::fmt::Write as _;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Attributes, Body, Command, Header, ProposalId};
+use super::{Attributes, Body, Command, Header, ProposalId, RevisionSkip};
 use crate::identity::BootId;
 use crate::planted;
 
@@ -62,7 +63,9 @@ impl Lineage {
     pub fn in_command(image: &[u8]) -> Option<Lineage> {
         Command::id(image).filter(|id| id.member == Lineage::SLOT)?;
         match Command::decode(image).ok()?.body {
-            Body::Publish(attributes) => Lineage::parse(&attributes),
+            Body::Publish(attributes) | Body::NewHistory(attributes, _) => {
+                Lineage::parse(&attributes)
+            }
             _ => None,
         }
     }
@@ -75,22 +78,39 @@ impl Lineage {
 
     /// Appends a leader term and returns its encoded marker command.
     pub fn begin(&mut self, tenure: LeaderTerm) -> Bytes {
+        self.begin_with(tenure, None)
+    }
+
+    /// Like [`Lineage::begin`]. With a `skip`, the marker also moves the revision.
+    pub(crate) fn begin_with(&mut self, tenure: LeaderTerm, skip: Option<RevisionSkip>) -> Bytes {
         if self.tenures.len() == TENURES_MAX {
             self.forgotten = self.tenures.remove(1).term;
         }
         self.tenures.push(tenure);
         let id = ProposalId { member: Lineage::SLOT, boot: tenure.term, sequence: 1 };
-        Command { header: Header::of(id), body: Body::Publish(self.attributes(tenure.term)) }
-            .encode()
+        let marker = self.attributes(tenure.term);
+        let skip = if planted!("new_history_reuses_revisions") { None } else { skip };
+        let body = match skip {
+            Some(skip) => Body::NewHistory(marker, skip),
+            None => Body::Publish(marker),
+        };
+        Command { header: Header::of(id), body }.encode()
     }
 
     /// Like [`Lineage::begin`], for `--force-new-cluster` on a log that is committed up to `commit`.
-    pub(crate) fn force(&mut self, term: u64, index: u64, nonce: u64, commit: u64) -> Bytes {
+    pub fn force(
+        &mut self,
+        term: u64,
+        index: u64,
+        nonce: u64,
+        commit: u64,
+        skip: Option<RevisionSkip>,
+    ) -> Bytes {
         let is_uncommitted = self.tenures.first().is_some_and(|root| root.index > commit);
         let is_uncommitted =
             if planted!("force_trusts_uncommitted_marker") { false } else { is_uncommitted };
         let nonce = if is_uncommitted { (nonce & !TAG_MASK) | UNCOMMITTED_ROOT } else { nonce };
-        self.begin(LeaderTerm { term, index, nonce, is_forced: true })
+        self.begin_with(LeaderTerm { term, index, nonce, is_forced: true }, skip)
     }
 
     /// Returns the attributes that store this lineage. Those of a later `term` replace them.
@@ -156,7 +176,7 @@ mod tests {
     #[test]
     fn a_member_forced_before_its_first_leader_overrides_its_peers() {
         let restored = Lineage { origin: 99, ..Lineage::default() };
-        let forced = Lineage::in_command(&restored.clone().force(2, 2, 77, 1)).unwrap();
+        let forced = Lineage::in_command(&restored.clone().force(2, 2, 77, 1, None)).unwrap();
         let mut left_out = restored.clone();
         left_out.begin(LeaderTerm { term: 2, index: 2, nonce: 5, is_forced: false });
         assert!(forced.was_forced_from(&restored) && forced.was_forced_from(&left_out));
@@ -171,7 +191,7 @@ mod tests {
             forgotten: 0,
         };
         for (commit, is_related) in [(2, true), (3, false)] {
-            let forced = Lineage::in_command(&led_in(3).force(4, 5, 77, commit)).unwrap();
+            let forced = Lineage::in_command(&led_in(3).force(4, 5, 77, commit, None)).unwrap();
             assert!(forced.was_forced_from(&led_in(3)) && !forced.was_forced_from(&forced));
             assert_eq!(forced.was_forced_from(&led_in(2)), is_related);
             assert_eq!(forced.was_forced_from(&led_in(4)), is_related);

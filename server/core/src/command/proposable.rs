@@ -51,7 +51,7 @@ macro_rules! proposable {
             pub fn grows(&self) -> bool {
                 match self {
                     $(Body::$kind(request) => request.grows(),)*
-                    Body::Audit(_) => false,
+                    Body::Audit(_) | Body::NewHistory(..) => false,
                 }
             }
         }

@@ -62,10 +62,13 @@ impl Core {
         let members = followers.chain([(self.config.id, self.log.stable())]);
         let data = members.filter(|(id, _)| self.kind_of(*id).rules().is_copy);
         let voters = data.clone().filter(|(id, _)| self.membership.is_voter(*id));
+        let mut matched: Vec<Index> = voters.map(|(_, index)| index).collect();
+        matched.sort_unstable();
+        let second_highest = matched.get(matched.len().saturating_sub(2)).copied().unwrap_or(0);
         let commit = self.log.commit();
         Some(Held {
             by_all: data.map(|(_, index)| index).min().unwrap_or(0).min(commit),
-            by_any: voters.map(|(_, index)| index).max().unwrap_or(0).min(commit),
+            by_two: second_highest.min(commit),
         })
     }
 

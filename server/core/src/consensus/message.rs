@@ -177,8 +177,8 @@ impl fmt::Display for MessageBody {
             Self::Durable { last_index, last_term, commit, durable } => {
                 write!(f, "Committed {commit} durable {durable} log {last_index}@{last_term}")
             }
-            Self::Held(Held { by_all, by_any }) => {
-                write!(f, "Held by all {by_all} by any {by_any}")
+            Self::Held(Held { by_all, by_two }) => {
+                write!(f, "Held by all {by_all} by two {by_two}")
             }
         }
     }

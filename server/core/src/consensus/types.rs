@@ -187,8 +187,8 @@ pub enum MemberKind {
 pub struct Held {
     /// The index up to which every data member holds the log.
     pub by_all: Index,
-    /// The index up to which at least one voting data member holds it.
-    pub by_any: Index,
+    /// The highest committed index that two voting data members hold, or the only one.
+    pub by_two: Index,
 }
 
 /// A member's role, term, leader and commit index at one point in time.

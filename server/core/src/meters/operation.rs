@@ -45,7 +45,7 @@ impl Operation {
             Body::LeaseRevoke(_) | Body::LeaseExpire(_) => Operation::LeaseRevoke,
             Body::LeaseNote(_) => Operation::LeaseCheckpoint,
             Body::Alarm(_) | Body::Corruption(_) => Operation::Alarm,
-            Body::Publish(_) => Operation::ClusterMemberAttrSet,
+            Body::Publish(_) | Body::NewHistory(..) => Operation::ClusterMemberAttrSet,
             Body::Login(_) => Operation::Authenticate,
             Body::Auth(AuthChange::Enable) => Operation::AuthEnable,
             Body::Auth(AuthChange::Disable) => Operation::AuthDisable,

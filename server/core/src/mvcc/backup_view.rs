@@ -47,6 +47,10 @@ impl BackupView {
     /// Returns the applied log entry and the revisions of this view.
     pub fn standing(&self) -> StorePosition {
         let State { applied, revision, compact_revision, .. } = self.readable.state;
+        // etcd's format cannot hold a gap, so the history before it counts as compacted.
+        let gap = self.readable.cluster.revision_gap();
+        let compact_revision =
+            if gap.is_empty() { compact_revision } else { compact_revision.max(gap.end) };
         StorePosition { applied, revision, compact_revision }
     }
 

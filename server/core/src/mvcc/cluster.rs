@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Members;
-use crate::command::{Attributes, Downgrade, Lineage, Rejoin};
+use crate::command::{Attributes, Downgrade, Rejoin, RevisionSkip};
 use crate::consensus::types::Membership;
 use crate::identity::BootId;
 
@@ -14,7 +14,8 @@ use crate::identity::BootId;
 pub struct Cluster {
     /// The last applied Raft configuration; empty until the first membership change.
     pub membership: Membership,
-    /// Published attributes by member id. Reserved ids: 0 for the [`Downgrade`], `u64::MAX` for the [`Lineage`].
+    /// Published attributes by member id. Reserved ids: 0 for the [`Downgrade`], `u64::MAX` for the lineage, and
+    /// the one before it for the latest [`RevisionSkip`].
     pub published: BTreeMap<u64, Attributes>,
     /// Members with a NOSPACE alarm.
     pub alarms: BTreeSet<u64>,
@@ -30,9 +31,14 @@ impl Cluster {
         Downgrade::among(&self.published)
     }
 
+    /// Returns the revisions that the latest restore or force has skipped. A discarded history may have used them.
+    pub fn revision_gap(&self) -> std::ops::Range<i64> {
+        RevisionSkip::gap_among(&self.published)
+    }
+
     /// Returns the latest published incarnation of each member.
     pub fn lives(&self) -> impl Iterator<Item = (u64, BootId)> {
-        self.published.range(1..Lineage::SLOT).map(|(&member, said)| (member, said.life))
+        self.published.range(1..RevisionSkip::SLOT).map(|(&member, said)| (member, said.life))
     }
 
     /// Stores a member's attributes, unless the member was removed or they come from a superseded incarnation or boot.

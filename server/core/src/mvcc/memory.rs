@@ -98,9 +98,9 @@ pub(crate) struct Memory {
 impl Memory {
     /// Returns a read view up to `revision`.
     pub(crate) fn view(&self, revision: i64) -> View<'_> {
-        let Memory { index, state, values, records, pruning, .. } = self;
+        let Memory { index, state, cluster, values, records, pruning, .. } = self;
         let (is_removing, is_pruning) = (self.is_removing(), pruning.is_some());
-        View { index, state, values, records, is_removing, is_pruning, revision }
+        View { index, state, cluster, values, records, is_removing, is_pruning, revision }
     }
 }
 

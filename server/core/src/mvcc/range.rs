@@ -20,6 +20,7 @@ use crate::planted;
 pub(crate) struct View<'a> {
     pub(crate) index: &'a Index,
     pub(crate) state: &'a State,
+    pub(crate) cluster: &'a super::Cluster,
     pub(crate) values: &'a RecordCache,
     pub(crate) records: &'a Records,
     /// Whether the file may still contain compacted records.
@@ -31,6 +32,12 @@ pub(crate) struct View<'a> {
 }
 
 impl View<'_> {
+    /// Returns whether a past revision cannot be read. A skipped one counts as compacted, so that clients list again.
+    pub(crate) fn is_compacted(&self, revision: i64) -> bool {
+        revision < self.state.compact_revision
+            || revision < self.state.revision && self.cluster.revision_gap().contains(&revision)
+    }
+
     /// Reads the record of an index entry.
     pub(crate) fn record(&self, entry: &IndexEntry) -> Result<Record, StoreError> {
         if let Some(record) = self.values.get(entry.revision) {
@@ -54,7 +61,7 @@ impl View<'_> {
         if revision > self.revision {
             return Ok(Err(Rejected::FutureRevision));
         }
-        if revision < self.state.compact_revision {
+        if self.is_compacted(revision) {
             return Ok(Err(Rejected::Compacted));
         }
         let limit = usize::try_from(request.limit).ok().filter(|limit| *limit > 0);

@@ -22,6 +22,7 @@ use crate::auth::AuthState;
 pub(crate) struct ReadState {
     pub(crate) index: Index,
     pub(crate) state: State,
+    pub(crate) cluster: Arc<Cluster>,
     /// Whether the file still contains compacted records.
     pub(crate) is_removing: bool,
     /// Whether the index still contains compacted changes.
@@ -36,6 +37,7 @@ impl ReadState {
         ReadState {
             index: memory.index.clone(),
             state: memory.state,
+            cluster: Arc::clone(&memory.cluster),
             is_removing: memory.is_removing(),
             is_pruning: memory.pruning.is_some(),
             records: memory.records.clone(),
@@ -45,9 +47,18 @@ impl ReadState {
 
     /// Returns a read view at the captured revision.
     pub(crate) fn view(&self) -> View<'_> {
-        let ReadState { index, state, values, records, .. } = self;
+        let ReadState { index, state, cluster, values, records, .. } = self;
         let (is_removing, is_pruning) = (self.is_removing, self.is_pruning);
-        View { index, state, values, records, is_removing, is_pruning, revision: state.revision }
+        View {
+            index,
+            state,
+            cluster,
+            values,
+            records,
+            is_removing,
+            is_pruning,
+            revision: state.revision,
+        }
     }
 }
 

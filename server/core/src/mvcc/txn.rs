@@ -83,7 +83,7 @@ impl View<'_> {
             Ok(())
         } else if request.revision > self.revision {
             Err(Rejected::FutureRevision)
-        } else if request.revision < self.state.compact_revision {
+        } else if self.is_compacted(request.revision) {
             Err(Rejected::Compacted)
         } else {
             Ok(())

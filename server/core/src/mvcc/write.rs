@@ -15,6 +15,7 @@ use crate::auth::AuthState;
 use crate::command::{
     Alarm, Attributes, AuthChange, CorruptAlarm, DeleteRangeRequest, DeleteRangeResponse, KeyValue,
     LeaseVersion, Login, MemberChange, ProposalId, PutRequest, PutResponse, Rejected, Rejoin,
+    RevisionSkip,
 };
 use crate::consensus::types::Membership;
 use crate::limits::{EVENTS_BYTES_MAX, RESPONSE_BYTES_MAX};
@@ -32,6 +33,7 @@ const DELETE_STEP_KEYS: usize = if cfg!(any(test, madsim)) { 3 } else { 1024 };
 pub(crate) struct Writer<'m> {
     pub memory: &'m mut Memory,
     member: u64,
+    is_keyless: bool,
     /// The number of changes that the first step of a compaction prunes from the index.
     pub(super) compaction_step: usize,
     /// Whether events must include `prev_kv` even if that needs a disk read.
@@ -50,6 +52,7 @@ struct Request {
     events: Vec<Event>,
     event_bytes: usize,
     changes: u32,
+    has_skipped: bool,
     /// The bytes that its response may still take. `None` if no caller waits here, or the response has outgrown them.
     response_bytes: Option<u64>,
 }
@@ -67,6 +70,7 @@ impl Writer<'_> {
         Writer {
             memory,
             member,
+            is_keyless: store.limits().is_keyless,
             compaction_step,
             wants_previous,
             is_own: false,
@@ -117,6 +121,22 @@ impl Writer<'_> {
     /// Stores a member's published attributes.
     pub(crate) fn publish(&mut self, attributes: &Attributes) {
         self.cluster_mut().publish(attributes);
+    }
+
+    /// Moves the revision forward. The history before the gap stays readable.
+    pub(crate) fn skip_revisions(&mut self, skip: RevisionSkip) {
+        if self.is_keyless {
+            return;
+        }
+        // Only one gap is recorded, so an earlier one must lie below the compact revision. It may already.
+        let earlier = self.cluster().revision_gap();
+        if !earlier.is_empty() {
+            let _ = self.compact(earlier.end);
+        }
+        let gap = skip.gap_after(self.revision());
+        self.cluster_mut().published.insert(RevisionSkip::SLOT, RevisionSkip::attributes(&gap));
+        self.memory.state.revision = gap.end;
+        self.request.has_skipped = true;
     }
 
     /// Raises or clears a NOSPACE alarm, and returns whether that changed anything.
@@ -260,9 +280,9 @@ impl Writer<'_> {
 
     /// Ends the request and returns its changes, if there are any.
     pub(crate) fn end_request(&mut self) -> Option<Changes> {
-        let Request { events, changes, .. } = std::mem::take(&mut self.request);
+        let Request { events, changes, has_skipped, .. } = std::mem::take(&mut self.request);
         if changes == 0 {
-            return None;
+            return has_skipped.then(|| (self.revision(), events));
         }
         self.memory.state.revision += 1;
         Some((self.memory.state.revision, events))

@@ -87,9 +87,10 @@ impl EventLoop {
         }
     }
 
-    /// Loads the lineage markers that were found in the WAL at startup.
-    pub(crate) fn resume_markers(&mut self, markers: Vec<Lineage>) {
-        self.integrity.resume_markers(&mut self.node, markers);
+    /// Loads the lineage markers that were found in the WAL at startup. The first leader of a history that
+    /// `is_restored` skips the revisions that clients may have seen.
+    pub fn resume_markers(&mut self, markers: Vec<Lineage>, is_restored: bool) {
+        self.integrity.resume_markers(&mut self.node, markers, is_restored);
     }
 
     /// Runs until the member is stopped or hits a fatal error.
@@ -154,10 +155,6 @@ impl EventLoop {
             self.node.core.role() == Role::Leader && self.node.core.membership().voters.len() > 1;
         if beats && late > self.node.shared.config.heartbeat_interval {
             self.node.shared.metrics.late_heartbeats.add(1);
-        }
-        if late > self.node.shared.config.election_timeout {
-            // A new member may have run unnoticed while this process was paused.
-            self.node.shared.register.acquaintances().awaited().clear();
         }
         self.forget_disconnected_peers();
         self.node.core.tick();

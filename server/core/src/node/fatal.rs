@@ -5,9 +5,9 @@ use crate::identity::BootId;
 use crate::mvcc::StoreError;
 use crate::platform::Unreadable;
 use crate::remedy::{
-    ADD_MEMBER, Advice, CORRECT_FLAGS, DROP_ARBITER, DROP_FORCE, FORCE_NEWEST, ForceRefusal,
-    JOIN_REPLACEMENT, MOUNT_WAL, RESTORE, REUSE_MACHINE, Remedy, START_PEERS, WAS_ARBITER,
-    WAS_DATA_MEMBER, WRONG_MACHINE,
+    ADD_MEMBER, Advice, CORRECT_FLAGS, DROP_ARBITER, DROP_FORCE, FORCE_NEWEST, FORCE_OWN,
+    ForceRefusal, JOIN_REPLACEMENT, KEEP_MOVED, MOUNT_WAL, RESTORE, RESTORE_OWN, REUSE_MACHINE,
+    Remedy, START_PEERS, WAS_ARBITER, WAS_DATA_MEMBER, WRONG_MACHINE,
 };
 use crate::wal::{self, WalError};
 
@@ -112,6 +112,21 @@ pub enum Fatal {
         /// This member's peer URLs.
         urls: String,
     },
+    /// The flags name no peer, and a cluster lists another server at this one's peer URLs.
+    #[error(
+        "a cluster lists the peer URL {urls} for a member with another name or other client URLs. For a separate \
+         server, use another peer URL. To replace that member, name its peers in --initial-cluster"
+    )]
+    AddressTaken {
+        /// This member's peer URLs.
+        urls: String,
+    },
+    /// The only voter's data directory was put back from a file copy.
+    #[error(
+        "the data directory is a copy, so it may lack acknowledged writes, and there is no other voter to ask{}",
+        Advice(self.remedies())
+    )]
+    Copied,
     /// So many voters have a diverged cluster history that this member cannot reach a quorum.
     #[error(
         "cannot form a quorum: too many voters have a cluster history that diverges from this member's"
@@ -186,6 +201,7 @@ impl Fatal {
         match self {
             Fatal::Removed { .. } => &[REUSE_MACHINE, RESTORE],
             Fatal::NotAMember { .. } => &[CORRECT_FLAGS, ADD_MEMBER, JOIN_REPLACEMENT, RESTORE],
+            Fatal::Copied => &[KEEP_MOVED, FORCE_OWN, RESTORE_OWN],
             Fatal::NotForced(reason) => ForceRefusal::remedies(reason),
             Fatal::StateLost { .. } => {
                 &[START_PEERS, DROP_FORCE, FORCE_NEWEST, RESTORE, REUSE_MACHINE]
@@ -215,9 +231,11 @@ impl Fatal {
             | Fatal::Removed { .. }
             | Fatal::Differs { .. }
             | Fatal::LogLost
+            | Fatal::Copied
             | Fatal::StateLost { .. } => true,
             Fatal::Config(_)
             | Fatal::NotAMember { .. }
+            | Fatal::AddressTaken { .. }
             | Fatal::Forked
             | Fatal::Superseded { .. }
             | Fatal::NotForced(_)

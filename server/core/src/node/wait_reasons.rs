@@ -27,8 +27,8 @@ pub enum Wait {
     )]
     IdMismatch,
     #[error(
-        "the WAL is empty: waiting for more members with the same --initial-cluster and token before the first start; \
-         unreachable voters: {silent:x?}"
+        "the WAL is empty: waiting for more members with the same --initial-cluster and token before the first start. A \
+         new cluster needs all of them, unless --found-with-quorum is set; unreachable voters: {silent:x?}"
     )]
     Witnesses { silent: Vec<NodeId> },
     #[error(
@@ -36,6 +36,12 @@ pub enum Wait {
          disk; unreachable voters: {silent:x?}"
     )]
     Joining { silent: Vec<NodeId> },
+    #[error(
+        "waiting for all voters to be restored from the same snapshot before the first start, because any other may \
+         hold later writes, unless --found-with-quorum is set; unreachable voters: {silent:x?}; voters with other data: \
+         {others:x?}"
+    )]
+    Restored { silent: Vec<NodeId>, others: Vec<NodeId> },
     #[error(
         "the WAL is lost, and so is the state: waiting for a quorum of the other members; unreachable voters: {silent:x?}"
     )]
@@ -86,7 +92,7 @@ impl Wait {
         match self {
             Wait::Leader { .. } => "no_leader",
             Wait::Cluster { .. } | Wait::IdMismatch => "not_listed",
-            Wait::Witnesses { .. } | Wait::Joining { .. } => "first_start",
+            Wait::Witnesses { .. } | Wait::Joining { .. } | Wait::Restored { .. } => "first_start",
             Wait::Wiped { .. } | Wait::Log { .. } => "wal_lost",
             Wait::OldCopy { .. } => "old_copy",
             Wait::State => "state_lost",
@@ -110,6 +116,7 @@ impl Wait {
             Wait::IdMismatch => {
                 &[START_PEERS, CORRECT_FLAGS, FORCE_NEWEST, RESTORE, JOIN_REPLACEMENT]
             }
+            Wait::Restored { .. } => &[START_PEERS, JOIN_THEIRS, FORCE_NEWEST, RESTORE_OWN],
             Wait::Witnesses { .. } => &[START_PEERS, USE_EXISTING, FORCE_NEWEST, RESTORE],
             Wait::Cluster { .. } | Wait::Joining { .. } | Wait::Wiped { .. } => {
                 &[START_PEERS, CORRECT_FLAGS, ADD_MEMBER, FORCE_NEWEST, RESTORE]

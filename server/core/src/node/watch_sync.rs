@@ -37,7 +37,7 @@ async fn serve(node: &Handle) -> Result<bool, Fatal> {
     let (mut missing, store) = {
         let mut hub = node.hub().lock().expect("lock poisoned");
         let store = node.store();
-        (hub.turn(store.compact_revision()), store)
+        (hub.turn(store.compact_revision(), store.cluster().revision_gap()), store)
     };
     while !missing.is_empty() {
         let (disk, from) = (&node.platform().disk, Arc::clone(&store));

@@ -73,7 +73,7 @@ fn every_kind_of_message_keeps_its_bytes() {
         MessageBody::Durable { last_index, last_term, commit, durable: 2 },
         &[15, 21, 22, 23, 2],
     );
-    pinned(MessageBody::Held(Held { by_all: 1, by_any: 2 }), &[16, 1, 2]);
+    pinned(MessageBody::Held(Held { by_all: 1, by_two: 2 }), &[16, 1, 2]);
 }
 
 #[test]

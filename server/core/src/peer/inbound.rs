@@ -70,8 +70,8 @@ struct RemotePeer {
 /// The gRPC service on the peer URL.
 #[derive(Clone)]
 pub struct PeerService<I> {
-    identity: Identity,
-    register: Arc<PeerRegistry>,
+    pub(super) identity: Identity,
+    pub(super) register: Arc<PeerRegistry>,
     clock: Arc<dyn Clock>,
     allowance: ByteBudget,
     /// Timeout for a stream's header. A longer wait may mean that the framing is corrupt.
@@ -181,15 +181,13 @@ impl<I: Inbox> PeerService<I> {
         request: Request<StandingRequest>,
     ) -> Result<Response<ReportResponse>, Status> {
         let head = request.into_inner().head;
-        let member = self.requester(head)?.identity.member_id;
         let known = self.life_of(head).await?;
-        let is_awaited = self.register.acquaintances().awaited().contains(&member);
         let mut own = self.register.own().report().clone();
         if self.register.own().vote_floor().is_some() {
             own.condition = Condition::OldCopy;
         }
         let stake = Stake { latest_write: self.register.own().latest_write(), is_forcing: false };
-        Ok(Response::new(report::response(known, &own, is_awaited, Some(stake))))
+        Ok(Response::new(report::response(known, &own, Some(stake))))
     }
 
     /// Returns the requester's incarnation on record. If the header has another non-zero one, it asks to rejoin.

@@ -62,8 +62,8 @@ pub enum Received {
     },
     /// A joining member requests the member list.
     AsksMembers {
-        /// Receives the member list; dropped if this member does not know it yet.
-        reply: oneshot::Sender<Roster>,
+        /// Receives the members and what they have published; dropped if this member does not know them yet.
+        reply: oneshot::Sender<(Roster, Vec<crate::command::Attributes>)>,
     },
     /// A member requests intact copies of records that are corrupt on its disk.
     WantsRecords {

@@ -8,7 +8,6 @@
 //! or acknowledge entries.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard};
 
 use tokio::sync::watch;
 
@@ -24,7 +23,6 @@ pub struct KnownPeers {
     met: watch::Sender<FirstIncarnations>,
     durable: watch::Sender<FirstIncarnations>,
     is_newcomer: watch::Sender<bool>,
-    awaited: Mutex<BTreeSet<NodeId>>,
 }
 
 impl KnownPeers {
@@ -53,13 +51,7 @@ impl KnownPeers {
             .expect("`self` keeps the channel open");
     }
 
-    /// Locks and returns the members that were added while this process ran, and have not connected since.
-    pub(crate) fn awaited(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.awaited.lock().expect("lock poisoned")
-    }
-
     pub(super) fn meet(&self, member: NodeId, life: BootId) {
-        self.awaited().remove(&member);
         self.met.send_if_modified(|met| {
             let is_new = !met.contains_key(&member);
             met.entry(member).or_insert(life);
@@ -69,7 +61,6 @@ impl KnownPeers {
 
     /// Drops removed members, on disk at the next write. The membership in the log rejects them permanently.
     pub(super) fn forget(&self, removed: &BTreeSet<NodeId>) {
-        self.awaited().retain(|member| !removed.contains(member));
         self.met.send_modify(|met| met.retain(|member, _| !removed.contains(member)));
     }
 

@@ -10,18 +10,21 @@ use mettle_api::peer::{
     MembersResponse, RecordsRequest, RecordsResponse, ReportResponse, SnapshotEnd, StandingRequest,
     StandingResponse, StateRequest, StreamEnd, peer_server::Peer, reporter_server::Reporter,
 };
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::callers::Callers;
-use super::header::accept;
+use super::handshake::BootState;
+use super::header::{PeerHello, accept};
 use super::inbound::PeerService;
 use super::inbox::Inbox;
 use super::known_peers::FirstIncarnations;
 use super::records::{self, RecordCopies, RecordName};
 use super::report::{self, Condition, Report, Stake};
 use super::status::{self, REQUEST_TIMEOUT};
+use super::voucher::{self, Vouchers};
 use crate::identity::{BootId, Identity};
-use crate::platform::{BoxFuture, Clock, timeout};
+use crate::platform::{BoxFuture, Platform, timeout};
 
 /// A function that reads records for a peer that is repairing its own copies.
 pub type RecordSource =
@@ -29,7 +32,8 @@ pub type RecordSource =
 
 /// The peer listener: serves a few requests itself during startup, then delegates to [`PeerService`].
 pub struct PeerListener<I> {
-    clock: Arc<dyn Clock>,
+    platform: Platform,
+    vouchers: Vouchers,
     service: OnceLock<PeerService<I>>,
     starting: Mutex<Starting>,
     callers: Callers,
@@ -48,9 +52,10 @@ fn not_started() -> Status {
 
 impl<I: Inbox> PeerListener<I> {
     /// Creates a listener for a member that has not yet loaded its identity.
-    pub fn new(clock: Arc<dyn Clock>) -> PeerListener<I> {
+    pub fn new(platform: Platform) -> PeerListener<I> {
         PeerListener {
-            clock,
+            platform,
+            vouchers: Vouchers::default(),
             service: OnceLock::new(),
             starting: Mutex::default(),
             callers: Callers::default(),
@@ -86,6 +91,29 @@ impl<I: Inbox> PeerListener<I> {
         assert!(is_first, "the peer service was installed twice");
     }
 
+    /// Returns the vouchers for this member's own requests.
+    pub fn vouchers(&self) -> &Vouchers {
+        self.service.get().map_or(&self.vouchers, |service| &service.register.vouchers)
+    }
+
+    /// Fails unless a request for keys comes from the process at a member's listed peer URL.
+    async fn verify(&self, head: Option<Head>, headers: &MetadataMap) -> Result<(), Status> {
+        let (identity, members) = if let Some(service) = self.service.get() {
+            (service.identity, service.register.own().report().members.clone())
+        } else {
+            let starting = self.starting();
+            let (identity, report, _) = starting.own.as_ref().ok_or_else(not_started)?;
+            (*identity, report.members.clone())
+        };
+        let head = head.ok_or_else(|| Status::invalid_argument("the request has no header"))?;
+        let sender = accept(head, identity)?.identity.member_id;
+        let member = members.iter().find(|member| member.id == sender);
+        let member =
+            member.ok_or_else(|| Status::permission_denied("the sender is not a member"))?;
+        let own = PeerHello { identity, beginning: BootState::default() };
+        voucher::verify(&self.platform, own, member, headers).await
+    }
+
     fn service(&self) -> Result<&PeerService<I>, Status> {
         self.service.get().ok_or_else(not_started)
     }
@@ -110,7 +138,8 @@ impl<I: Inbox> Peer for PeerListener<I> {
             return service.stream(request).await;
         }
         let mut frames = request.into_inner();
-        if let Ok(Ok(Some(first))) = timeout(&*self.clock, REQUEST_TIMEOUT, frames.message()).await
+        if let Ok(Ok(Some(first))) =
+            timeout(&*self.platform.clock, REQUEST_TIMEOUT, frames.message()).await
         {
             self.callers.note(&first);
         }
@@ -134,11 +163,11 @@ impl<I: Inbox> Peer for PeerListener<I> {
         &self,
         request: Request<RecordsRequest>,
     ) -> Result<Response<RecordsResponse>, Status> {
+        self.verify(request.get_ref().head, request.metadata()).await?;
         if let Some(service) = self.service.get() {
             return service.records(request).await;
         }
-        let RecordsRequest { head, revisions } = request.into_inner();
-        self.shown(head)?;
+        let RecordsRequest { revisions, .. } = request.into_inner();
         let lender = self.starting().lender.clone().ok_or_else(not_started)?;
         Ok(Response::new(records::answer(lender(records::wanted(&revisions)?).await)))
     }
@@ -177,7 +206,9 @@ impl<I: Inbox> Peer for PeerListener<I> {
         &self,
         request: Request<StateRequest>,
     ) -> Result<Response<Self::StateStream>, Status> {
-        self.service()?.state(request).await
+        let service = self.service()?;
+        self.verify(request.get_ref().head, request.metadata()).await?;
+        service.state(request).await
     }
 }
 
@@ -187,10 +218,13 @@ impl<I: Inbox> Reporter for PeerListener<I> {
         &self,
         request: Request<StandingRequest>,
     ) -> Result<Response<ReportResponse>, Status> {
+        if let Some(answer) = self.vouchers().confirm(request.metadata()) {
+            return answer;
+        }
         if let Some(service) = self.service.get() {
             return service.report(request).await;
         }
         let (known, report) = self.shown(request.into_inner().head)?;
-        Ok(Response::new(report::response(known, &report, false, self.starting().stake)))
+        Ok(Response::new(report::response(known, &report, self.starting().stake)))
     }
 }

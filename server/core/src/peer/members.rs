@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 use super::checksum::{damaged, open, seal};
 use super::header::{PEER_FORMAT_VERSION, check_version};
 use super::outbound::channel;
-use crate::command::MemberRecord;
+use crate::command::{Attributes, MemberRecord};
 use crate::platform::Platform;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
@@ -27,19 +27,32 @@ pub struct Roster {
     pub members: Vec<MemberRecord>,
 }
 
+/// A member's view of its cluster.
+#[derive(Clone, Debug)]
+pub struct Listing {
+    /// The cluster id and the members.
+    pub roster: Roster,
+    /// Without a leader, the list may stay stale indefinitely.
+    pub has_leader: bool,
+    /// What the members that have started have published. Earlier releases do not send it.
+    pub published: Option<Vec<Attributes>>,
+}
+
 /// Fetches the cluster id and member list from the member at `addr`.
 ///
 /// # Errors
 /// Fails if the member does not respond or has not finished starting.
 pub async fn ask(platform: &Platform, addr: SocketAddr) -> Result<Roster, Status> {
-    Ok(query(platform, addr).await?.0)
+    Ok(query(platform, addr).await?.roster)
 }
 
-/// Like [`ask`], and also returns whether the member has a leader. Without one, its list may stay stale indefinitely.
-pub async fn query(platform: &Platform, addr: SocketAddr) -> Result<(Roster, bool), Status> {
-    let response = call(platform, addr).await?;
-    let roster: Roster = open(&response.get_ref().roster).map_err(|_| damaged("answer"))?;
-    Ok((roster, !response.metadata().contains_key(NO_LEADER)))
+/// Like [`ask`], with all that the member reports.
+pub async fn query(platform: &Platform, addr: SocketAddr) -> Result<Listing, Status> {
+    let (metadata, response, _) = call(platform, addr).await?.into_parts();
+    let roster = open(&response.roster).map_err(|_| damaged("answer"))?;
+    let published =
+        (!response.published.is_empty()).then(|| open(&response.published)).transpose()?;
+    Ok(Listing { roster, has_leader: !metadata.contains_key(NO_LEADER), published })
 }
 
 /// Returns whether the member at `addr` can apply auth commands.
@@ -60,12 +73,15 @@ async fn call(platform: &Platform, addr: SocketAddr) -> Result<Response<MembersR
 /// Builds the response, provided that the requester uses the same format version.
 pub(super) fn answer(
     request: MembersRequest,
-    roster: &Roster,
+    (roster, published): &(Roster, Vec<Attributes>),
     has_leader: bool,
 ) -> Result<Response<MembersResponse>, Status> {
     check_version(request.format_version)?;
-    let mut response =
-        Response::new(MembersResponse { roster: seal(roster).into(), supports_auth: true });
+    let mut response = Response::new(MembersResponse {
+        roster: seal(roster).into(),
+        supports_auth: true,
+        published: seal(published).into(),
+    });
     if !has_leader {
         response.metadata_mut().insert(NO_LEADER, MetadataValue::from_static("1"));
     }

@@ -57,6 +57,7 @@ mod snapshot_sender;
 mod state_transfer;
 mod status;
 mod traffic;
+mod voucher;
 
 pub use address::reach;
 pub(crate) use address::{ask_in_turn, reach_all};
@@ -72,7 +73,7 @@ pub use known_peers::{FirstIncarnations, KnownPeers};
 pub use lease::{LEASE_QUESTIONS_MAX, LeaseQuery, LeaseTime};
 pub use links::Spawn;
 pub use listener::{PeerListener, RecordSource};
-pub use members::query as query_members;
+pub use members::{Listing, query as query_members};
 pub use members::{Roster, ask as ask_members, supports_auth};
 pub use records::{RECORDS_MAX, RecordCopies, RecordName, ask as ask_records};
 pub use registry::PeerRegistry;
@@ -82,6 +83,7 @@ pub use report::{Stake, query};
 pub use state_transfer::ask as ask_state;
 pub use status::{PeerStatus, ask as ask_standing};
 pub use traffic::{PeerCounters, Traffic};
+pub use voucher::Vouchers;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

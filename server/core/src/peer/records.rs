@@ -7,10 +7,10 @@ use bytes::Bytes;
 use mettle_api::peer::{RecordsRequest, RecordsResponse, peer_client::PeerClient};
 use tonic::{Request, Status};
 
-use super::Peers;
 use super::checksum::{open, seal};
 use super::header::{PeerHello, header};
 use super::outbound::channel;
+use super::{Peers, Vouchers};
 use crate::consensus::types::NodeId;
 use crate::platform::{Elapsed, Platform, timeout};
 
@@ -32,11 +32,13 @@ impl Peers {
     /// Fails like [`ask`], or if `to` is not a peer.
     pub async fn ask_records(
         &self,
+        vouchers: &Vouchers,
         to: NodeId,
         names: Vec<RecordName>,
         bytes: usize,
     ) -> Result<RecordCopies, Status> {
-        let ask_at = |addr| ask(&self.0.platform, self.0.own, to, addr, names.clone(), bytes);
+        let ask_at =
+            |addr| ask(&self.0.platform, (self.0.own, vouchers), to, addr, names.clone(), bytes);
         super::ask_in_turn(self.addresses(to), ask_at).await
     }
 }
@@ -47,7 +49,7 @@ impl Peers {
 /// Fails if the peer does not respond or does not implement the RPC.
 pub async fn ask(
     platform: &Platform,
-    own: PeerHello,
+    (own, vouchers): (PeerHello, &Vouchers),
     to: NodeId,
     addr: SocketAddr,
     names: Vec<RecordName>,
@@ -56,7 +58,8 @@ pub async fn ask(
     let mut client = PeerClient::new(channel(platform, addr))
         .max_decoding_message_size(bytes + (names.len() + 1) * NAME_BYTES);
     let head = Some(header(own, to));
-    let request = Request::new(RecordsRequest { head, revisions: seal(&names).into() });
+    let mut request = Request::new(RecordsRequest { head, revisions: seal(&names).into() });
+    let _voucher = vouchers.attach(platform, &mut request);
     let answer = timeout(&*platform.clock, REQUEST_TIMEOUT, client.records(request)).await;
     let silent = |Elapsed| Err(Status::deadline_exceeded("timed out waiting for records"));
     open(&answer.unwrap_or_else(silent)?.into_inner().records)

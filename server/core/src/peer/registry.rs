@@ -31,6 +31,7 @@ pub struct PeerRegistry {
     known: Mutex<Known>,
     acquaintances: KnownPeers,
     own: Arc<AdvertisedState>,
+    pub(crate) vouchers: super::Vouchers,
 }
 
 #[derive(Debug, Default)]
@@ -58,7 +59,7 @@ impl Known {
 impl PeerRegistry {
     /// Creates a registry that knows only the peers recorded on disk by earlier boots.
     pub fn new(acquaintances: KnownPeers) -> PeerRegistry {
-        PeerRegistry { known: Mutex::default(), acquaintances, own: Arc::default() }
+        PeerRegistry { acquaintances, ..PeerRegistry::default() }
     }
 
     /// Sets this member's advertised state, against which peers' log histories are compared.

@@ -56,22 +56,15 @@ pub struct Stake {
 }
 
 /// Encodes a report. `known` is the incarnation that this member knows for the requester.
-pub(super) fn response(
-    known: BootId,
-    report: &Report,
-    is_awaited: bool,
-    stake: Option<Stake>,
-) -> ReportResponse {
-    // Each release reads as many fields as it knows.
-    ReportResponse { report: seal(&(known, report, is_awaited, stake)).into() }
+pub(super) fn response(known: BootId, report: &Report, stake: Option<Stake>) -> ReportResponse {
+    // Each release reads as many fields as it knows. The third is no longer used.
+    ReportResponse { report: seal(&(known, report, false, stake)).into() }
 }
 
 /// A peer's response to a starting member.
 pub struct Reply {
     pub status: PeerStatus,
     pub report: Option<Report>,
-    /// The peer has run without a pause since it applied the requester's addition, and has never seen it start.
-    pub is_awaited: bool,
     pub stake: Option<Stake>,
 }
 
@@ -96,7 +89,7 @@ pub async fn query(
     to: NodeId,
     addr: SocketAddr,
 ) -> Result<Reply, Status> {
-    let bare = |status| Reply { status, report: None, is_awaited: false, stake: None };
+    let bare = |status| Reply { status, report: None, stake: None };
     let mut request = Request::new(StandingRequest { head: Some(header(own, to)) });
     request.set_timeout(REQUEST_TIMEOUT);
     let response = match ReporterClient::new(channel(platform, addr)).report(request).await {
@@ -111,12 +104,6 @@ pub async fn query(
     let (life, report): (BootId, Report) = open(&response.report)?;
     let is_empty = report.history.last.index == 0;
     let status = PeerStatus { is_removed: false, is_empty, life, takes_introductions: true };
-    let is_awaited = matches!(open::<(BootId, Report, bool)>(&response.report), Ok((_, _, true)));
     let stake = open::<(BootId, Report, bool, Option<Stake>)>(&response.report).ok();
-    Ok(Reply {
-        status,
-        report: Some(report),
-        is_awaited,
-        stake: stake.and_then(|(.., stake)| stake),
-    })
+    Ok(Reply { status, report: Some(report), stake: stake.and_then(|(.., stake)| stake) })
 }

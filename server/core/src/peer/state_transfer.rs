@@ -8,6 +8,7 @@ use mettle_api::peer::{Frame, StateRequest, peer_client::PeerClient};
 use tokio::sync::mpsc;
 use tonic::{Request, Status, Streaming};
 
+use super::Vouchers;
 use super::header::{PeerHello, header};
 use super::outbound::channel;
 use crate::consensus::types::NodeId;
@@ -28,12 +29,13 @@ pub struct State {
 /// Fails if the peer does not respond or a different member is at `addr`.
 pub async fn ask(
     platform: &Platform,
-    own: PeerHello,
+    (own, vouchers): (PeerHello, &Vouchers),
     to: NodeId,
     addr: SocketAddr,
 ) -> Result<State, Status> {
     let mut client = PeerClient::new(channel(platform, addr));
-    let request = Request::new(StateRequest { head: Some(header(own, to)) });
+    let mut request = Request::new(StateRequest { head: Some(header(own, to)) });
+    let _voucher = vouchers.attach(platform, &mut request);
     let answer = timeout(&*platform.clock, SILENCE_MAX, client.state(request)).await;
     let stream = answer.unwrap_or_else(|Elapsed| Err(silent()))?.into_inner();
     Ok(State { platform: platform.clone(), stream })

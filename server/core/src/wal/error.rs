@@ -109,6 +109,12 @@ pub enum Damage {
         /// Sequence number of the invalid batch.
         sequence: u64,
     },
+    /// The last batch is invalid, and no missing sector explains that.
+    #[error("the last batch, {sequence}, is invalid, although all of it was written")]
+    LastBatch {
+        /// Sequence number of the invalid batch.
+        sequence: u64,
+    },
     /// A lost write: reading back data that was just written and synced returned different bytes.
     #[error(
         "the disk lost a write: data with CRC {written:#010x} was written and synced, \

@@ -203,6 +203,27 @@ pub(super) fn decode_batch(bytes: &[u8], stamp: Stamp) -> Option<Batch<'_>> {
     Some(Batch { header, crc, body })
 }
 
+/// Returns the size that the batch header at the start of `bytes` gives its batch.
+pub(super) fn batch_len(bytes: &[u8]) -> usize {
+    BATCH_HEADER_LEN + u32_at(bytes, 4) as usize
+}
+
+/// Returns the bits in which a whole batch's stored and computed checksums differ.
+pub(super) fn crc_error(batch: &[u8], stamp: Stamp) -> u32 {
+    u32_at(batch, 36) ^ checksum(stamp.identity, &batch[..36], &batch[BATCH_HEADER_LEN..])
+}
+
+/// Counts the right ones among the four fields of a batch header that are known before it is read.
+pub(super) fn matching_fields(header: &[u8], stamp: Stamp, end: LogEnd) -> usize {
+    let matches = [
+        header[..4] == stamp.magic,
+        u64_at(header, 8) == end.segment,
+        u64_at(header, 16) == end.sequence + 1,
+        u32_at(header, 32) == end.crc,
+    ];
+    matches.into_iter().filter(|it| *it).count()
+}
+
 /// The current end of the log, which the next batch must chain to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LogEnd {

@@ -33,6 +33,8 @@ pub struct Options {
     pub buffer_bytes: usize,
     /// Whether to read back and verify every sync. A sync that includes a new term or vote is always verified.
     pub reads_back: bool,
+    /// Whether an invalid last batch counts as corrupt if all its sectors were written. Otherwise it counts as torn.
+    pub rejects_rot: bool,
     /// Maximum number of obsolete segment files kept for reuse by new segments.
     pub spare_segments: usize,
 }
@@ -45,6 +47,7 @@ impl Default for Options {
             batch_bytes: 512 << 10,
             buffer_bytes: 1 << 20,
             reads_back: false,
+            rejects_rot: false,
             spare_segments: 8,
         }
     }

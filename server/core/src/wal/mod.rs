@@ -57,6 +57,7 @@ mod layout;
 mod log;
 mod record;
 mod recover;
+mod rot;
 pub mod salvage;
 mod scan;
 mod segment;

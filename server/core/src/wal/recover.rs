@@ -10,6 +10,7 @@ use super::layout::{
     decode_batch, fill_page, next_batch, torn_len, witness,
 };
 use super::record::Content;
+use super::rot::rotten_batch;
 use super::scan::digest;
 use super::segment::{Segment, segment_path};
 use crate::consensus::types::{Entry, HardState, Index, SnapshotMark};
@@ -71,8 +72,10 @@ pub(super) async fn read(
     dir: &str,
     identity: Identity,
     numbers: &[u64],
+    rejects_rot: bool,
 ) -> Result<End, WalError> {
     let mut reader = Reader {
+        rejects_rot,
         disk,
         dir,
         identity,
@@ -105,6 +108,7 @@ struct Reader<'a> {
     disk: &'a dyn Disk,
     dir: &'a str,
     identity: Identity,
+    rejects_rot: bool,
     end: End,
 }
 
@@ -186,6 +190,13 @@ impl Reader<'_> {
         self.end.at = at as u64;
         if last {
             self.reject_proven_corruption(number, &bytes[at..], at)?;
+            let end = self.log_end(number);
+            if self.rejects_rot
+                && let Some(offset) = rotten_batch(bytes, at, header, end)
+            {
+                let damage = Damage::LastBatch { sequence: end.sequence + 1 };
+                return Err(self.corrupt(number, offset as u64, damage));
+            }
             self.end.torn_bytes = torn_len(&bytes[at..], header) as u64;
             return self.rewrite_last_segment(number, &bytes[..at]).await;
         }

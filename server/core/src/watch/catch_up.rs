@@ -163,7 +163,9 @@ impl Hub {
     ///
     /// History below `compacted` is gone, and so is the `prev_kv` of events at that revision. The cached `prev_kv` must
     /// not be sent: Kubernetes would conclude from it that the watch has missed nothing.
-    pub fn turn(&mut self, compacted: i64) -> PendingReads {
+    ///
+    /// A watcher that is inside the `gap` of skipped revisions has seen events that were discarded.
+    pub fn turn(&mut self, compacted: i64, gap: std::ops::Range<i64>) -> PendingReads {
         let WatchLimits { scan_changes, waiting_bytes, .. } = self.limits;
         let read_bytes = (waiting_bytes / READ_PARTS).max(1);
         let mut missing =
@@ -177,6 +179,8 @@ impl Hub {
         for name in turn {
             let watcher = &self.streams[&name.0].watchers[&name.1];
             let next = watcher.next;
+            let compacted =
+                if gap.start < next && next < gap.end { compacted.max(gap.end) } else { compacted };
             let has_all = next > compacted && (next > self.lacking || !watcher.request.prev_kv);
             if next < compacted {
                 if planted!("compacted_watcher_continues") && next > watcher.request.start_revision

@@ -242,10 +242,10 @@ impl Hub {
     /// Delivers the next revision's events. Must be called before responding to the proposal, so that a watcher created
     /// after that response does not receive them.
     pub fn notify(&mut self, revision: i64, events: Vec<Event>) {
-        assert_eq!(revision, self.revision + 1, "revisions must be notified in order");
-        if events.is_empty() {
+        if events.is_empty() && revision > self.revision {
             return self.skip_to(revision);
         }
+        assert_eq!(revision, self.revision + 1, "revisions must be notified in order");
         self.revision = revision;
         if events.iter().any(Event::lacks_previous) {
             self.lacking = revision;

@@ -8,13 +8,14 @@ use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt as _};
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 
 use super::directory::{create_dir, create_dir_durably};
 use super::state_file::RealStateFile;
 use super::worker::Worker;
-use crate::{BoxFuture, Disk, File, Open, StateFile};
+use crate::{BoxFuture, Disk, File, Open, Space, StateFile};
 
 /// The lock file, held until the process exits. Two servers sharing a data directory would corrupt it.
 const LOCK: &str = "LOCK";
@@ -173,6 +174,21 @@ impl Disk for RealDisk {
                 )),
                 Err(TryLockError::Error(error)) => Err(error),
             }
+        })
+    }
+
+    fn birth<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Option<SystemTime>> {
+        Box::pin(async move { self.on(path, |path| fs::metadata(path)?.created()).await.ok() })
+    }
+
+    fn space(&self) -> BoxFuture<'_, Option<Space>> {
+        let root = self.root.clone();
+        self.names.submit(move || {
+            let stat = rustix::fs::statvfs(&root).ok()?;
+            Some(Space {
+                total: stat.f_blocks * stat.f_frsize,
+                free: stat.f_bavail * stat.f_frsize,
+            })
         })
     }
 

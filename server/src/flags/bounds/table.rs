@@ -98,7 +98,8 @@ pub(super) static BOUNDS: &[Bound] = &[
         what: "bytes of log that an arbiter keeps in memory for a data member that lags",
         takes: KIB..=GIB,
         field: |limits| &mut limits.arbiter_log_bytes,
-        beyond: "the arbiter discards the oldest entries, and the member can then catch up only from a data member",
+        beyond: "the arbiter discards the entries that two data members hold. If that is not enough, it raises the \
+                 NOSPACE alarm until the member has caught up",
     },
     Bound {
         flag: "bound-unapplied-bytes",

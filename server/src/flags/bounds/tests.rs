@@ -26,7 +26,8 @@ fn every_bound_has_one_row() {
     let (set, left): (Vec<_>, Vec<_>) = fields.partition(|(_, value)| *value == "7777777");
     assert_eq!(set.len(), BOUNDS.len());
     let left: Vec<&str> = left.into_iter().map(|(name, _)| name).collect();
-    let others = "client_streams wal_reads_back scrub_after absence_max healthy_after note_after \
+    let others = "client_streams wal_reads_back has_atomic_sectors founds_with_quorum \
+                  reuses_revisions scrub_after absence_max healthy_after note_after \
                   at_start every after_compaction follower_commit is_read_replica is_redb is_keyless";
     assert_eq!(left.join(" "), others);
 }

@@ -106,7 +106,8 @@ impl Driver {
         peers: &[Contact],
         progress: &mut Progress,
     ) -> Result<bool, StoreError> {
-        let (platform, own) = (&self.host.platform, self.hello(BootId::default()));
+        let (platform, own) =
+            (&self.host.platform, (self.hello(BootId::default()), self.host.port.vouchers()));
         let addrs: BTreeMap<_, _> =
             peers.iter().filter_map(|it| it.id.zip(self.address(it))).collect();
         let (disk, peers) = (&platform.disk, addrs.keys().copied().collect::<Vec<_>>());

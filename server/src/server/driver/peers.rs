@@ -4,19 +4,19 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::future::{OptionFuture, join, join_all};
-use mettle_core::command::MemberRecord;
+use mettle_core::command::{Attributes, MemberRecord};
 use mettle_core::identity::BootId;
 use mettle_core::internal::ConfigInternals as _;
 use mettle_core::node::Fatal;
 use mettle_core::node::storage::snapshot;
-use mettle_core::peer::{self, BootState, PeerHello, Roster, reach};
+use mettle_core::peer::{self, BootState, Listing, PeerHello, Roster, reach};
 use mettle_core::platform::{blocking, timeout};
 use tokio::sync::mpsc;
 
 use super::{Driver, Host};
 use crate::server::contents::history_of;
 use crate::server::kind_check;
-use crate::server::startup::{Contact, Event, Reply, Round, Snapshot};
+use crate::server::startup::{Contact, Event, Reply, Round, Snapshot, are_same_urls, owner_of};
 
 /// etcd's default for `--initial-cluster-token`.
 const DEFAULT_TOKEN: &str = "etcd-cluster";
@@ -70,7 +70,9 @@ impl Driver {
         let own = self.hello(rejoin.unwrap_or_default());
         let report = OptionFuture::from(from.id.map(|to| peer::query(platform, own, to, addr)));
         let (listing, report) = join(peer::query_members(platform, addr), report).await;
-        let (roster, has_leader) = listing.ok().unzip();
+        let listing = listing.ok();
+        let lists_other_server = listing.as_ref().is_some_and(|it| self.lists_other_server(it));
+        let (roster, has_leader) = listing.map(|it| (it.roster, it.has_leader)).unzip();
         let report = report.and_then(Result::ok);
         Some(Reply {
             from,
@@ -78,10 +80,25 @@ impl Driver {
             shares_token: roster.as_ref().is_some_and(|it| self.shares_token(it)),
             roster,
             status: report.as_ref().map(|it| it.status),
-            is_awaited: report.as_ref().is_some_and(|it| it.is_awaited),
+            lists_other_server,
             stake: report.as_ref().and_then(|reply| reply.stake),
             report: report.and_then(|it| it.report),
         })
+    }
+
+    fn lists_other_server(&self, Listing { roster, published, .. }: &Listing) -> bool {
+        let config = &self.host.config;
+        let owner = owner_of(&roster.members, &config.own_peer_urls());
+        let Some((owner, published)) = owner.zip(published.as_ref()) else { return false };
+        let is_this_server = |said: &Attributes| {
+            said.name == config.name
+                && are_same_urls(&said.client_urls, &config.advertise_client_urls)
+        };
+        match published.iter().find(|said| said.member == owner && !said.name.is_empty()) {
+            Some(said) => !is_this_server(said),
+            // Only an initial member has a name before it has published one.
+            None => roster.members.iter().any(|it| it.id == owner && it.name != config.name),
+        }
     }
 
     /// A different token means a deliberately separate cluster. The token shows only in initial members' ids.
@@ -99,7 +116,8 @@ impl Driver {
     ) -> Result<Option<Snapshot>, Fatal> {
         let (Host { config, platform, .. }, identity) = (&self.host, self.identity);
         let Some((to, addr)) = from.id.zip(self.address(from)) else { return Ok(None) };
-        let state = match peer::ask_state(platform, self.hello(boot), to, addr).await {
+        let own = (self.hello(boot), self.host.port.vouchers());
+        let state = match peer::ask_state(platform, own, to, addr).await {
             Ok(state) => state,
             Err(status) => {
                 tracing::debug!(%status, "failed to request a snapshot from member {to:x}");

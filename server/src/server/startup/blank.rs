@@ -7,7 +7,7 @@ use mettle_core::node::wait_reasons::Wait;
 use mettle_core::peer::{Caller, Condition, PeerStatus};
 
 use super::{Boot, Effect, Exit, Phase, RETRY_DELAY, Reply, Startup};
-use crate::{planted, probe};
+use crate::probe;
 
 impl Startup {
     pub(super) fn begin_blank(&mut self) {
@@ -16,7 +16,11 @@ impl Startup {
             self.erase();
             return self.emit([Effect::List]);
         }
-        if self.is_alone() { self.await_callers(BTreeSet::new()) } else { self.survey() }
+        if self.is_alone() {
+            self.ask(BTreeSet::new(), Some(self.flags.dial_period.max(self.flags.founding_wait)));
+        } else {
+            self.survey();
+        }
     }
 
     pub(super) fn decide_blank(&mut self) {
@@ -77,10 +81,6 @@ impl Startup {
             .map(|(id, reply)| (id, status(reply)))
             .collect();
         let members = self.other_voters().count() + 1;
-        // An earlier incarnation of an added member would have dialled these, unless a partition hid it throughout.
-        let awaiting =
-            self.peers.awaited_by.iter().filter(|id| witnesses.contains_key(*id)).count();
-        let awaiting = if planted!("added_member_needs_all_voters") { 0 } else { awaiting };
         // Only the sole initial member itself can have added the others, even if none of them has met it.
         let has_grown = self.record.founders.len() == 1 && self.members.len() > 1;
         match judge(members, &witnesses) {
@@ -89,9 +89,19 @@ impl Startup {
                 .next()
                 .map_or(Verdict::Wait, |(peer, _)| Verdict::Known(peer)),
             Verdict::Begin if members == 1 && self.flags.joins => Verdict::Wait,
-            Verdict::Wait if awaiting >= members / 2 => Verdict::Begin,
+            // The silent member may hold the data that the empty ones have lost.
+            Verdict::Begin
+                if witnesses.values().all(|it| it.is_empty) && self.awaits_founders() =>
+            {
+                Verdict::Wait
+            }
             verdict => verdict,
         }
+    }
+
+    /// Returns whether an initial member has yet to answer, before a cluster may be founded or first started.
+    pub(super) fn awaits_founders(&self) -> bool {
+        !self.flags.founds_with_quorum && !self.silent().is_empty()
     }
 
     /// Empty peers prove nothing while a member with data may be about to dial this one, such as a learner that the

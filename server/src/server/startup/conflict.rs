@@ -20,7 +20,7 @@ const INVITATION_TIMEOUTS: u32 = 5;
 
 impl Startup {
     /// Returns whether nothing is lost if the directory is erased.
-    fn may_join(&self) -> bool {
+    pub(super) fn may_join(&self) -> bool {
         let lineage = &self.contents.data.history.lineage;
         let is_deliberate = lineage.is_restored() || lineage.tenures.iter().any(|it| it.is_forced);
         // Whatever was set aside may hold writes.

@@ -133,6 +133,10 @@ pub(in crate::server) enum Exit {
     StateLost(Index),
     BadFlags,
     NotAMember,
+    /// The flags name no peer, and a cluster lists another server at the peer URLs.
+    AddressTaken,
+    /// The only voter's files were copied.
+    Copied,
     /// The peer URLs belong to `expected`, and the directory to `found`.
     WrongMachine {
         expected: Identity,
@@ -171,6 +175,8 @@ impl Exit {
             Exit::Wiped(peer, life) => Fatal::StartsAnew(Box::new(Fatal::DiskLost { peer, life })),
             Exit::StateLost(start) => Fatal::StateLost { start },
             Exit::NotAMember => Fatal::NotAMember { urls: urls.join(",") },
+            Exit::AddressTaken => Fatal::AddressTaken { urls: urls.join(",") },
+            Exit::Copied => Fatal::Copied,
             Exit::WrongMachine { expected, found } => {
                 WalError::WrongIdentity { path: wal::DIR.to_owned(), expected, found }.into()
             }

@@ -49,6 +49,10 @@ pub(in crate::server) struct Flags {
     pub kind: MemberKind,
     /// The time within which a running peer dials this member. Zero if nothing listens for peers.
     pub dial_period: Duration,
+    /// For how long an only initial member listens for a cluster that it may have grown into.
+    pub founding_wait: Duration,
+    /// `--found-with-quorum`.
+    pub founds_with_quorum: bool,
     pub election_timeout: Duration,
     /// A random incarnation for a rejoin; never 0.
     pub incarnation: u64,
@@ -64,6 +68,8 @@ pub(in crate::server) struct Files {
     pub owner: Option<Identity>,
     pub has_log: bool,
     pub has_state: bool,
+    /// The files were copied since the member last ran, so they may be out of date.
+    pub is_copy: bool,
     /// The first unused subdirectory of `set-aside/`.
     pub free_slot: Option<u8>,
 }
@@ -154,8 +160,8 @@ pub(in crate::server) struct Reply {
     pub status: Option<PeerStatus>,
     /// Absent for a removed member, and from earlier releases.
     pub report: Option<Report>,
-    /// The peer has run without a pause since it applied this member's addition, and has never seen it start.
-    pub is_awaited: bool,
+    /// The roster lists this member's peer URLs under another name, or with other client URLs.
+    pub lists_other_server: bool,
     pub stake: Option<Stake>,
 }
 

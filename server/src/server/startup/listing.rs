@@ -41,6 +41,9 @@ impl Startup {
         let eligible = self.peers.rosters().filter(is_eligible);
         let placed =
             eligible.filter_map(|(reply, roster)| Some((reply, roster, self.place_in(roster)?)));
+        let placed = placed.filter(|(reply, _, identity)| {
+            reply.has_leader || !self.removed_ids.contains(&identity.member_id)
+        });
         let (reply, roster, identity) = placed.max_by_key(|(reply, roster, _)| {
             (reply.has_leader, is_own(roster), reply.committed())
         })?;
@@ -73,6 +76,21 @@ impl Startup {
         let listings = self.peers.rosters().filter(is_eligible).filter_map(listing);
         let listings = listings.filter(|(identity, ..)| *identity != self.record.identity);
         listings.max_by_key(|(.., has_leader)| *has_leader)
+    }
+
+    /// Returns whether a server that holds no write, and whose flags name no peer, runs at the peer URL of another
+    /// server. It would serve that cluster's keys under its own security flags.
+    pub(super) fn has_taken_an_address(&self) -> bool {
+        let would_join = |(reply, roster): (&Reply, &Roster)| {
+            reply.lists_other_server
+                && roster.members.len() > 1
+                && (reply.shares_token || self.flags.joins)
+        };
+        let is_unwritten = match self.record.phase {
+            Phase::Blank | Phase::Wiped | Phase::Erasing => true,
+            _ => self.is_alone() && self.may_join(),
+        };
+        self.flags.other_urls.is_empty() && is_unwritten && self.peers.rosters().any(would_join)
     }
 
     /// Returns whether the flags can mean this cluster. One that merely lists this member's URLs may have a dead member
@@ -151,9 +169,10 @@ impl Startup {
             "member {by:x} reports that this member's id was removed: looking it up again. If this repeats and that \
              member is left over from before a restore, stop it"
         );
+        // The cluster may need this member for a leader, so any list with another id will do.
+        self.removed_ids.insert(self.id());
         self.erase();
         self.peers.reset();
-        self.peers.source = Some(true);
         self.retry();
     }
 

@@ -24,7 +24,6 @@ pub(super) struct Peers {
     pub replies: Vec<Reply>,
     /// The replies with a status, by member.
     pub responses: BTreeMap<NodeId, Reply>,
-    pub awaited_by: BTreeSet<NodeId>,
     pub asked: BTreeSet<Contact>,
     /// What a peer has shown that `--force-new-cluster` would destroy.
     pub objection: Option<ForceRefusal>,
@@ -46,7 +45,7 @@ impl Peers {
     }
 
     /// Records a round. Earlier responses stay valid for a blank directory, which has promised nothing since.
-    pub(super) fn note(&mut self, round: Round, is_blank: bool, election_timeout: Duration) {
+    pub(super) fn note(&mut self, round: Round, is_blank: bool) {
         (self.round, self.took) = (round.number, round.took);
         self.waited = (self.waited + round.took).min(WAITED_MAX);
         for caller in round.callers {
@@ -59,9 +58,6 @@ impl Peers {
         }
         for reply in round.replies.iter().filter(|it| it.status.is_some()) {
             self.responses.extend(reply.from.id.map(|id| (id, reply.clone())));
-            // A silent voter is the better witness, so give it time to respond.
-            let counts = reply.is_awaited && self.waited >= 2 * election_timeout;
-            self.awaited_by.extend(reply.from.id.filter(|_| counts));
         }
         self.replies = round.replies;
     }
@@ -106,12 +102,17 @@ impl Reply {
     }
 }
 
-/// Returns the member that has exactly these peer URLs, ignoring trailing slashes.
-pub(super) fn owner_of(members: &[MemberRecord], urls: &[String]) -> Option<NodeId> {
+/// Returns whether two lists have the same URLs, in any order and ignoring trailing slashes.
+pub(in crate::server) fn are_same_urls(one: &[String], other: &[String]) -> bool {
     fn set(urls: &[String]) -> BTreeSet<&str> {
         urls.iter().map(|url| url.trim_end_matches('/')).collect()
     }
-    members.iter().find(|it| set(&it.peer_urls) == set(urls)).map(|it| it.id)
+    set(one) == set(other)
+}
+
+/// Returns the member that has exactly these peer URLs.
+pub(in crate::server) fn owner_of(members: &[MemberRecord], urls: &[String]) -> Option<NodeId> {
+    members.iter().find(|it| are_same_urls(&it.peer_urls, urls)).map(|it| it.id)
 }
 
 pub(super) fn lists(roster: &Roster, id: NodeId) -> bool {

@@ -10,7 +10,7 @@ use mettle_core::node::wait_reasons::Wait;
 use mettle_core::peer::Condition;
 
 use super::peers::{lists, owner_of};
-use super::{Boot, Exit, Marker, Phase, Reply, Startup, StateFault};
+use super::{Boot, Exit, Marker, Phase, RETRY_DELAY, Reply, Startup, StateFault};
 use crate::planted;
 
 impl Startup {
@@ -23,6 +23,13 @@ impl Startup {
         }
         if !self.is_forcing() && self.halts_in_conflict() {
             return;
+        }
+        // The copy may lack votes and acknowledged writes. A force gives those up.
+        if self.files.is_copy && self.record.phase == Phase::Active && !self.is_forcing() {
+            if self.is_alone() {
+                return self.exit(Exit::Copied);
+            }
+            self.record.phase = Phase::OldCopy;
         }
         let is_state_lost = self.contents.loss == Some(Loss::State)
             && self.record.state.is_none()
@@ -53,7 +60,7 @@ impl Startup {
             self.begin_force();
         } else if self.is_alone() {
             self.await_callers(BTreeSet::new());
-        } else if self.is_healthy() && self.is_in_place() {
+        } else if self.is_healthy() && self.is_in_place() && !self.is_first_start_after_restore() {
             self.start();
         } else {
             self.survey();
@@ -95,6 +102,7 @@ impl Startup {
             _ if self.needs_log() => self.repair_log(),
             Phase::Forked => self.start_unless_forked(),
             Phase::Removed => self.start_unless_removed(),
+            _ if self.is_first_start_after_restore() => self.start_restored(),
             _ => self.start_unless_contradicted(),
         }
     }
@@ -185,6 +193,32 @@ impl Startup {
             self.members = current.clone();
         }
         self.boot(Boot::Again);
+    }
+
+    fn is_first_start_after_restore(&self) -> bool {
+        // The restore itself records the first boot.
+        self.contents.data.history.is_fresh_restore()
+            && self.contents.boot.boot == 1
+            && !self.is_alone()
+            && !self.flags.founds_with_quorum
+    }
+
+    /// A member that was not restored may hold later writes, so the restored ones must not form a quorum without it.
+    fn start_restored(&mut self) {
+        let (foreign, same): (Vec<_>, Vec<_>) =
+            self.listed_responses().partition(|(_, reply)| self.is_foreign(reply));
+        let is_serving = same.iter().any(|(_, reply)| reply.condition() == Condition::Serving);
+        let others: Vec<_> =
+            self.other_voters().filter(|id| foreign.iter().any(|it| it.0 == *id)).collect();
+        if self.voters().count() - others.len() < self.quorum() {
+            self.wait(Wait::Forked { peers: others, has_state: true });
+        } else if is_serving || others.is_empty() && !self.awaits_founders() {
+            self.start();
+        } else if self.peers.waited < 2 * RETRY_DELAY {
+            self.retry();
+        } else {
+            self.wait(Wait::Restored { silent: self.silent(), others });
+        }
     }
 
     fn start_unless_forked(&mut self) {

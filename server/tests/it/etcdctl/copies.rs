@@ -79,24 +79,21 @@ fn the_only_current_copy_cannot_be_removed() {
 #[test(needs(ETCDCTL), slow)]
 fn every_member_reports_a_shortage_of_copies() {
     let mut cluster = with_arbiter();
-    let first = id(&cluster, 0, "m1");
     cluster.kill(1);
     for n in [0, ARBITER] {
         assert_reported(&cluster, n, "only one current copy", "mettle_single_copy");
     }
     wait_until(|| {
-        cluster.etcdctl(&["put", "big"], &"x".repeat(1_000_000));
-        cluster.log(ARBITER).contains("discarding entries that a data member lacks")
+        cluster.etcdctl(&["put", "big"], &"x".repeat(1_000_000)).contains("database space exceeded")
     })
     .unwrap();
+    // The arbiter has kept every write, so the other data member takes over, and the alarm ends once both are back.
     cluster.kill(0);
     start(&mut cluster, 1, false);
-    for n in [1, ARBITER] {
-        assert_reported(&cluster, n, "stuck behind its arbiter", "mettle_stuck_behind_arbiter");
-    }
-    assert!(at(&cluster, 1, &format!("member remove {first}")).contains("unhealthy cluster"));
+    until(&cluster, 1, "get big --keys-only", "big");
     start(&mut cluster, 0, false);
     wait_until(|| cluster.log(1).contains("several current copies again")).unwrap();
+    until(&cluster, 1, "put k after", "OK");
     cluster.kill(ARBITER);
     wait_until(|| cluster.metrics(1).contains("\nmettle_arbiters_unreachable 1")).unwrap();
 }

@@ -59,9 +59,6 @@ fn the_page_of_exclusions_is_current() {
         .iter()
         .flat_map(|test| test.needs().iter().map(|need| (test.name(), need.description())));
     rows(&mut page, "directed test", needs);
-    let intact = "a plan without maintenance, member replacement or disk damage, because an entry that the \
-                  arbiter discards may be left on a single disk";
-    rows(&mut page, "lowered limit", [("--bound-arbiter-log-bytes", intact)]);
     let alone =
         "a run without `alter_state` or `rollback`, which only an undisturbed peer can detect";
     rows(&mut page, "swarm", [("held_permille", alone)]);

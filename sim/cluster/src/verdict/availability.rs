@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use mettle_checker::history::{self, History, PlainOp, Record, Request};
+use mettle_checker::history::{self, History, Record, Request};
 use mettle_checker::service::{
     self, Availability, Exemption, Impact, LeaderChange, Run, Scope, ServiceSettings,
 };
@@ -39,8 +39,6 @@ const BACKLOG: usize = 64;
 
 /// The time within which backpressure must let a backlog drain and a write succeed, whatever the election timeout (ns).
 const DRAIN_NS: u64 = 5_000_000_000;
-/// The documented default of `--bound-arbiter-log-bytes`.
-const ARBITER_LOG_BYTES: usize = 16 << 20;
 
 /// Runs the availability checks on a finished run.
 pub(super) fn service_of(
@@ -73,9 +71,6 @@ pub(super) fn service_of(
     exemptions.extend(counted(model, &table::SLOW_NETWORK, slow).into_iter().inspect(|it| {
         model.not_checked_for(u64::MAX, format!("availability, because of an {}", it.cause.what));
     }));
-    let is_small = target.lowered_limit(spec, "bound-arbiter-log-bytes").is_some();
-    let behind = behind_arbiter(spec, is_small, outcome, &history.records);
-    exemptions.extend(counted(model, &table::BEHIND_ARBITER, behind));
     if spec.traffic.cache_clients + spec.traffic.calls.proxy_permille > 0 {
         let mut indirect = of_indirect_clients(&exemptions);
         if spec.traffic.calls.proxy_permille > 0 && !target.capabilities().takes_plan_settings {
@@ -234,36 +229,6 @@ fn extend_until_drained(
             interval.end = served.filter_map(|it| it.return_ns).fold(limit_ns, u64::min);
         }
     }
-}
-
-/// Exempts the time for which an arbiter leads, if a member may have missed more writes than an arbiter's log keeps.
-fn behind_arbiter(
-    spec: &RunSpec,
-    is_log_small: bool,
-    outcome: &Outcome,
-    records: &[Record],
-) -> Vec<Exemption> {
-    let bytes = |time: Range<u64>| -> usize {
-        let ops =
-            records.iter().filter(|it| time.contains(&it.call_ns)).flat_map(|it| it.request.ops());
-        ops.map(|op| if let PlainOp::Put(put) = op { put.value.len() } else { 0 }).sum()
-    };
-    let leaders = &outcome.timeline.leaders;
-    let led = leaders.iter().filter(|it| spec.arbiter() == Some(it.member));
-    // `arbiter.retains_log` checks that it had to.
-    let has_overflowed = is_log_small
-        && outcome.probes.contains_key("arbiter discards entries that a data member lacks");
-    let stuck = led.filter(|led| {
-        outcome.exemptions.iter().any(|it| {
-            has_overflowed && it.interval.start < led.at_ns
-                || bytes(it.interval.start..it.interval.end.min(led.at_ns)) > ARBITER_LOG_BYTES / 2
-        })
-    });
-    let terms = stuck.map(|led| {
-        led.at_ns..leaders.iter().find(|it| it.at_ns > led.at_ns).map_or(u64::MAX, |it| it.at_ns)
-    });
-    let what = "wait behind the arbiter";
-    terms.map(|time| of_all(spec.members.into(), time, what, Impact::Outage)).collect()
 }
 
 /// Exempts all members for the whole run if the election timeout is too short for the network latency.
@@ -434,20 +399,6 @@ mod tests {
         let waits =
             of_default_timeout(&[of_member(Member::new(2), 10..20, "kill", Impact::Outage)]);
         assert_eq!(waits[0].interval, 10..20 + PROXY_TIMEOUT_NS);
-    }
-
-    #[test]
-    fn only_an_arbiter_that_has_overflowed_may_block_its_term() {
-        let spec = RunSpec::from(&crate::target::test_plan("members = 3\narbiter = 1"));
-        let mut outcome = Outcome::default();
-        outcome.exemptions.push(of_member(Member::new(2), 1..5, "kill", Impact::Outage));
-        let leads =
-            |(at_ns, member)| mettle_reports::timeline::Leadership { at_ns, term: at_ns, member };
-        outcome.timeline.leaders = [(10, spec.arbiter().unwrap()), (20, 1)].map(leads).into();
-        assert_eq!(behind_arbiter(&spec, true, &outcome, &[]), []);
-        outcome.probes.insert("arbiter discards entries that a data member lacks".to_owned(), 1);
-        let [exemption] = &behind_arbiter(&spec, true, &outcome, &[])[..] else { panic!() };
-        assert_eq!(exemption.interval, 10..20);
     }
 
     #[test]

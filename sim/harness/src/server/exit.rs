@@ -48,6 +48,8 @@ fn cause(fatal: &Fatal) -> Cause {
         Fatal::Config(_)
         | Fatal::NotForced(_)
         | Fatal::NotAMember { .. }
+        | Fatal::AddressTaken { .. }
+        | Fatal::Copied
         | Fatal::TaskLost { .. } => Cause::Own,
     }
 }

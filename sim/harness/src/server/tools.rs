@@ -251,7 +251,8 @@ fn alone(plan: &Plan, member: Member) -> Config {
     let peer_addr = SocketAddr::new(config.listen_client[0].ip(), PEER_PORT);
     let only =
         InitialMember { name: config.name.clone(), peer_urls: vec![peer_url(member)], peer_addr };
-    Config { initial_cluster: vec![only], retention: None, ..config }
+    let limits = Limits { reuses_revisions: true, founds_with_quorum: true, ..config.limits };
+    Config { initial_cluster: vec![only], retention: None, limits, ..config }
 }
 
 fn in_drill(plan: &Plan, drill: &DrillSettings) -> Config {
@@ -270,6 +271,8 @@ fn in_drill(plan: &Plan, drill: &DrillSettings) -> Config {
     let (limits, usual) = (&mut tuned.limits, Limits::default());
     (limits.store.is_keyless, limits.is_read_replica) = (drill.is_arbiter, drill.is_replica);
     (limits.healthy_after, limits.note_after) = (drill.election, drill.lease_checkpoint);
+    // A drill compares a copy with its source revision by revision.
+    limits.reuses_revisions = true;
     // These would take most of the CPU time of an idle cluster.
     (limits.checks, limits.scrub_after) = (usual.checks, usual.scrub_after);
     tuned

@@ -48,10 +48,8 @@ impl Check for ArbiterDuties {
             }
             Event::Fact(Fact::Other { what: "arbiter overflows", number }) => {
                 let data = model.machines(|it| it.role == Role::Data);
-                (
-                    number,
-                    data.iter().all(|it| lacks(it, number)).then(|| "every data member".to_owned()),
-                )
+                let holders = data.iter().filter(|it| !lacks(it, number)).count();
+                (number, (holders < data.len().min(2)).then(|| "a second data member".to_owned()))
             }
             Event::Fact(Fact::Other { what: "arbiter truncates", number }) => {
                 at.in_epoch.then_some(())?;

@@ -63,7 +63,7 @@ pub(in crate::consensus) fn message(message: &Message) -> String {
         MessageBody::Durable { last_index, last_term, commit, durable } => {
             ("Durable", format!("durable={durable} commit={commit} last={last_index}@{last_term}"))
         }
-        MessageBody::Held(held) => ("Held", format!("all={} any={}", held.by_all, held.by_any)),
+        MessageBody::Held(held) => ("Held", format!("all={} two={}", held.by_all, held.by_two)),
         MessageBody::AppendAccepted { index } => ("AppendAccepted", format!("index={index}")),
         MessageBody::AppendRejected { rejected, hint_index, hint_term } => {
             ("AppendRejected", format!("prev={rejected} hint={hint_index}@{hint_term}"))

@@ -108,7 +108,7 @@ fn with_lagging_member() -> Cluster {
 #[test]
 fn an_arbiter_leads_only_to_bring_a_data_member_up_to_date() {
     let mut cluster = with_lagging_member();
-    assert_eq!(cluster.core(3).held_by_data_members(), Held { by_all: 1, by_any: 2 });
+    assert_eq!(cluster.core(3).held_by_data_members(), Held { by_all: 1, by_two: 1 });
     cluster.member(1).crash();
     cluster.member(2).restart();
     cluster.pass(2 * ELECTION_TIMEOUT_TICKS + 1);

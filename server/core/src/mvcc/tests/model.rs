@@ -79,6 +79,7 @@ impl Model {
             | Body::LeaseNote(_)
             | Body::Auth(_)
             | Body::Login(_)
+            | Body::NewHistory(..)
             | Body::Member(_) => unreachable!(),
         };
         let Run { keys, events, .. } = run;

@@ -73,7 +73,13 @@ impl EventLoop {
             Received::AsksMembers { reply } => {
                 if let Some(members) = self.node.shared.known_members() {
                     let cluster_id = self.node.shared.identity.cluster_id;
-                    let _ = reply.send(Roster { cluster_id, members });
+                    let cluster = self.node.shared.store().cluster();
+                    let published = members
+                        .iter()
+                        .filter_map(|it| cluster.published.get(&it.id))
+                        .cloned()
+                        .collect();
+                    let _ = reply.send((Roster { cluster_id, members }, published));
                 }
             }
             Received::WantsRecords { names, reply } => {

@@ -2,7 +2,7 @@
 //! reports to peers. Markers identify a term uniquely, so members can detect that their logs have diverged.
 
 use super::Integrity;
-use crate::command::{Command, LeaderTerm, Lineage};
+use crate::command::{Command, LeaderTerm, Lineage, RevisionSkip};
 use crate::consensus::types::{Entry, Index, Message, MessageBody, Payload, Role};
 use crate::mvcc::Store;
 use crate::node::context::Context;
@@ -14,11 +14,13 @@ pub(crate) struct Markers {
     committed: Lineage,
     /// The uncommitted markers, in log order.
     pending: Vec<Lineage>,
+    /// Whether the restore that created this member asked for new revisions.
+    is_restored: bool,
 }
 
 impl Markers {
     pub(crate) fn new(store: &Store) -> Markers {
-        Markers { committed: store.lineage(), pending: Vec::new() }
+        Markers { committed: store.lineage(), pending: Vec::new(), is_restored: false }
     }
 
     fn last(&self) -> &Lineage {
@@ -46,7 +48,13 @@ fn index_of(marker: &Lineage) -> Index {
 
 impl Integrity {
     /// Loads the markers that were found in the WAL at startup.
-    pub(crate) fn resume_markers(&mut self, node: &mut Context, markers: Vec<Lineage>) {
+    pub(crate) fn resume_markers(
+        &mut self,
+        node: &mut Context,
+        markers: Vec<Lineage>,
+        is_restored: bool,
+    ) {
+        self.markers.is_restored = is_restored;
         self.add_markers(node, markers);
         self.publish_history(node);
     }
@@ -66,7 +74,7 @@ impl Integrity {
 
     /// Adds `markers` to the pending ones, and drops all that are not in the log or are already committed.
     fn add_markers(&mut self, node: &mut Context, markers: Vec<Lineage>) {
-        let Markers { committed, pending } = &mut self.markers;
+        let Markers { committed, pending, .. } = &mut self.markers;
         pending.extend(markers);
         pending.retain(|marker| {
             let is_in_log =
@@ -99,11 +107,13 @@ impl Integrity {
         }
         let (index, nonce) = (node.core.last_index() + 1, node.shared.platform.entropy.next_u64());
         let mut lineage = self.markers.last().clone();
-        if node
-            .core
-            .propose(lineage.begin(LeaderTerm { term, index, nonce, is_forced: false }))
-            .is_ok()
-        {
+        let is_new_history =
+            self.markers.is_restored && lineage.is_restored() && lineage.tenures.is_empty()
+                || node.shared.register.own().vote_floor().is_some();
+        let skips = is_new_history && !node.shared.config.limits.reuses_revisions;
+        let skip = skips.then(|| RevisionSkip::new(&node.shared.platform));
+        let marker = lineage.begin_with(LeaderTerm { term, index, nonce, is_forced: false }, skip);
+        if node.core.propose(marker).is_ok() {
             self.markers.pending.push(lineage);
         }
     }

@@ -276,14 +276,7 @@ impl Context {
         let listed: Vec<_> = members.known.values().cloned().collect();
         self.peers.follow_members(&listed);
         self.shared.register.remove(&members.removed);
-        let before = std::mem::replace(&mut self.shared.register.own().report().members, listed);
-        let earlier = before.iter().chain(&self.shared.members).chain(&self.shared.founders);
-        let is_added = |id: &NodeId| earlier.clone().all(|it| it.id != *id);
-        self.shared
-            .register
-            .acquaintances()
-            .awaited()
-            .extend(members.known.keys().copied().filter(is_added));
+        self.shared.register.own().report().members = listed;
         if members.removed.contains(&own) && self.leaving.is_none() {
             self.leave(own);
         }

@@ -39,8 +39,8 @@ impl Shortage {
     fn remedy(self) -> &'static str {
         match self {
             Shortage::OneCopy => {
-                "The arbiter keeps only --bound-arbiter-log-bytes of log, so losing that disk can lose acknowledged \
-                 writes. Start or add another data member, and let it catch up"
+                "Writes stop once the arbiter keeps --bound-arbiter-log-bytes of log for a member that lags. \
+                 Start or add another data member, and let it catch up"
             }
             Shortage::NoCopy => {
                 "An arbiter cannot send a snapshot, so start the data member that has those writes. Only if its disk \

@@ -2,12 +2,13 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use bytes::Bytes;
 
 use crate::node::storage::ballast::Ballast;
 use crate::node::storage::read_retry::Attempts;
-use crate::platform::{BoxFuture, Disk, File, Open, StateFile};
+use crate::platform::{BoxFuture, Disk, File, Open, Space, StateFile};
 
 /// A disk that releases its ballast and retries when a write runs out of space.
 pub struct BallastDisk {
@@ -56,6 +57,14 @@ impl Disk for BallastDisk {
 
     fn lock(&self) -> BoxFuture<'_, io::Result<()>> {
         self.disk.lock()
+    }
+
+    fn birth<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Option<SystemTime>> {
+        self.disk.birth(path)
+    }
+
+    fn space(&self) -> BoxFuture<'_, Option<Space>> {
+        self.disk.space()
     }
 
     fn state_file(&self, path: &str) -> io::Result<Box<dyn StateFile>> {

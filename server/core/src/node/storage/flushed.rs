@@ -1,6 +1,7 @@
 //! Truncates the log after the store has been flushed.
 
 use super::{Storage, wal_writer};
+use crate::command::{Alarm, Body};
 use crate::consensus::types::{Held, Index, Role, SnapshotMark};
 use crate::log::log;
 use crate::node::context::Context;
@@ -31,29 +32,53 @@ impl Storage {
         self.truncation.done(node.core.log_bytes());
     }
 
-    /// Discards the entries that all data members hold. Above its size limit, the log keeps only what none holds.
+    /// Discards the entries that all data members hold. Above its size limit, the log keeps only what fewer than two
+    /// hold, because the loss of one disk must lose nothing.
     ///
     /// This also runs on every tick, because the data members catch up between flushes.
     pub(crate) fn truncate_as_arbiter(&mut self, node: &mut Context) {
-        let Held { by_all, by_any } = node.core.held_by_data_members();
-        let by_all = if planted!("arbiter_truncates_early") { by_any } else { by_all };
-        let at_limit = node.core.place_of_tail(node.shared.config.limits.arbiter_log_bytes);
-        let cut = by_all.max(at_limit.min(by_any)).min(self.truncation.durable());
-        let first = node.core.first_index();
+        let Held { by_all, by_two } = node.core.held_by_data_members();
+        let by_all = if planted!("arbiter_truncates_early") { node.applied } else { by_all };
+        let bytes_max = node.shared.config.limits.arbiter_log_bytes;
+        let at_limit = node.core.place_of_tail(bytes_max);
+        let cut = by_all.max(at_limit.min(by_two)).min(self.truncation.durable());
         if node.truncate_log(cut) {
-            let what = if cut <= at_limit { "arbiter overflows" } else { "arbiter truncates" };
+            let what = if cut <= by_all { "arbiter truncates" } else { "arbiter overflows" };
             probe::fact(probe::Fact::Other { what, number: cut });
             self.truncation.done(node.core.log_bytes());
-            if cut > by_all {
-                probe!("arbiter discards entries that a data member lacks");
-                if by_all + 1 >= first {
-                    log!(
-                        warn,
-                        "the log exceeds --bound-arbiter-log-bytes: discarding entries that a data member lacks. It \
-                         can now catch up only from another data member"
-                    );
-                }
+        }
+        let dispensable = by_two.max(node.core.first_index());
+        if at_limit > dispensable {
+            self.set_arbiter_alarm(node, true);
+        } else if self.arbiter_alarm.is_some()
+            && node.core.place_of_tail(bytes_max / 2) <= dispensable
+        {
+            self.set_arbiter_alarm(node, false);
+        }
+    }
+
+    /// Stops or allows the writes that would grow an arbiter's log. Deletes and membership changes always go on.
+    fn set_arbiter_alarm(&mut self, node: &mut Context, is_raised: bool) {
+        let (member, now) = (node.shared.identity.member_id, node.shared.platform.clock.now());
+        let is_due =
+            self.arbiter_alarm.is_none_or(|at| now - at >= node.shared.config.election_timeout);
+        if node.shared.store().cluster().alarms.contains(&member) == is_raised {
+            // A proposal that is still in flight may raise it.
+            if is_raised {
+                self.arbiter_alarm.get_or_insert(now);
+            } else if is_due {
+                self.arbiter_alarm = None;
             }
+        } else if is_due {
+            if is_raised {
+                log!(
+                    warn,
+                    "the log that only one data member holds exceeds --bound-arbiter-log-bytes: raising the NOSPACE \
+                     alarm. Start, replace or remove the other data member"
+                );
+            }
+            self.arbiter_alarm = Some(now);
+            node.propose_untracked(&Body::Alarm(Alarm { member, is_raised }));
         }
     }
 }

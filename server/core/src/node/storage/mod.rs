@@ -14,10 +14,13 @@ mod incoming_snapshot;
 mod read_retry;
 pub mod sim_report;
 pub mod snapshot;
+pub mod space_alarm;
 pub(crate) mod store_scheduler;
 mod truncation;
 mod wal_sweeper;
 pub mod wal_writer;
+
+use std::time::Instant;
 
 use self::downgrade::Downgrading;
 use self::incoming_snapshot::TempStateFile;
@@ -29,6 +32,8 @@ pub struct Storage {
     pub(super) truncation: TruncationPolicy,
     pub(super) downgrading: Downgrading,
     pub(super) temp_file: TempStateFile,
+    /// When this arbiter last proposed to raise or clear its NOSPACE alarm. `None` if it has none to clear.
+    arbiter_alarm: Option<Instant>,
 }
 
 impl Storage {
@@ -44,6 +49,7 @@ impl Storage {
             ),
             downgrading: Downgrading::default(),
             temp_file: TempStateFile::default(),
+            arbiter_alarm: None,
         }
     }
 }

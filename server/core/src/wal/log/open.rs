@@ -36,7 +36,7 @@ impl Wal {
             let path = format!("{dir}/{name}");
             disk.remove(&path).await.map_err(|source| io_error("remove", &path, source))?;
         }
-        let end = recover::read(&*disk, dir, identity, &numbers).await?;
+        let end = recover::read(&*disk, dir, identity, &numbers, options.rejects_rot).await?;
         let (sequence, crc, torn_bytes) = (end.sequence, end.crc, end.torn_bytes);
         let life = end.content.life;
         let (hard_state, start, entries) = end.content.finish().map_err(|damage| {

@@ -1,8 +1,8 @@
-//! Read-back verification: rereads a new term or vote from the disk before it is acknowledged.
+//! Read-back verification: rereads a write from the disk before it is acknowledged.
 //!
 //! A faulty disk can acknowledge a write and its fsync without storing the data. At the end of the log, recovery cannot
-//! distinguish such a lost write from a torn one, and the member could vote twice in one term. Entries are verified
-//! only if `Options::reads_back` is set, since that costs one read per sync. See `docs/design/storage.md`.
+//! distinguish such a lost write from a torn one, so the member would lose an acknowledged entry, or vote twice in one
+//! term. Without `Options::reads_back`, only a new term or vote is verified. See `docs/design/storage.md`.
 
 use super::Wal;
 use crate::wal::error::{Damage, WalError};
@@ -27,6 +27,9 @@ impl Wal {
     pub(super) fn must_read_back(&self) -> bool {
         if planted!("vote_not_read_back") {
             return self.options.reads_back;
+        }
+        if planted!("entries_not_read_back") {
+            return self.holds_vote;
         }
         self.holds_vote || self.options.reads_back
     }

@@ -29,10 +29,10 @@ fn a_compaction_during_a_scan_cancels_its_watcher() {
     let mut hub = Hub::new(store.revision());
     let stream = hub.open(Box::new(|| ()));
     hub.create(stream, request(2));
-    let mut missing = hub.turn(store.compact_revision());
+    let mut missing = hub.turn(store.compact_revision(), 0..0);
     apply_one(&store, Body::Compact(CompactRequest { revision: 4, physical: false })).unwrap();
     hub.found(missing.read(&store).unwrap());
-    assert!(hub.turn(store.compact_revision()).is_empty());
+    assert!(hub.turn(store.compact_revision(), 0..0).is_empty());
     let sent: Vec<_> = std::iter::from_fn(|| hub.next(stream)).map(|it| it.body).collect();
     assert_eq!(sent, [WatchBody::Created, WatchBody::Compacted(4)]);
 }

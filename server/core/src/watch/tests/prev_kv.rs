@@ -31,7 +31,7 @@ fn a_watcher_created_during_or_after_a_put_gets_prev_kv() {
     hub.create(stream, request(0));
     hub.notify(revision, events);
     hub.create(stream, request(revision));
-    let mut missing = hub.turn(store.compact_revision());
+    let mut missing = hub.turn(store.compact_revision(), 0..0);
     hub.found(missing.read(&store).unwrap());
 
     let told = std::iter::from_fn(|| hub.next(stream)).filter_map(|response| match response.body {

@@ -193,7 +193,8 @@ impl World {
             return self.hub.found(found);
         }
         let left = self.missing.take().filter(|missing| !missing.is_empty());
-        let mut missing = left.unwrap_or_else(|| self.hub.turn(self.member.compact_revision()));
+        let mut missing =
+            left.unwrap_or_else(|| self.hub.turn(self.member.compact_revision(), 0..0));
         self.found = Some(missing.read(&self.member).unwrap());
         self.missing = Some(missing);
     }

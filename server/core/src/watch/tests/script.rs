@@ -87,7 +87,7 @@ impl Script {
     }
 
     fn sync(&mut self) -> ScriptResult<bool> {
-        let mut missing = self.hub.turn(self.member.compact_revision());
+        let mut missing = self.hub.turn(self.member.compact_revision(), 0..0);
         while !missing.is_empty() {
             self.hub.found(missing.read(&self.member)?);
         }

@@ -23,6 +23,8 @@ pub(super) struct Disk {
     /// The writes in the WAL and in the store of each subdirectory of `set-aside/`.
     pub set_aside: Vec<[Option<Writes>; 2]>,
     pub is_full: bool,
+    /// Its birth stamp is that of another file.
+    pub is_copy: bool,
     /// Ghost state: the ids under which the directory has held a write.
     pub held: Option<Ids>,
     /// Ghost state: a process has announced a conflict under its own cluster id, and no operator has ended it.
@@ -60,6 +62,7 @@ pub(super) struct Wal {
 #[derive(Clone, Copy, Debug, Hash, PartialEq)]
 pub(super) enum Forgetting {
     OldCopy,
+    FileCopy,
     Empty,
 }
 
@@ -110,6 +113,7 @@ impl Disk {
             owner: self.wal.as_ref().map(|it| identity(it.owner)),
             has_log: self.wal.is_some(),
             has_state: self.store.is_some(),
+            is_copy: self.is_copy,
             free_slot: (!self.is_full).then_some(self.set_aside.len() as u8 + 1),
         }
     }

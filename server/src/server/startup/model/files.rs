@@ -43,6 +43,7 @@ impl Run {
                 self.write(m, "begins a new incarnation", |it| it.wal = Some(wal.clone()));
                 (wal.term, wal.start, wal.log) = (start.term, store.log.clone(), store.log);
                 self.write(m, "starts its WAL after that state", |it| it.wal = Some(wal));
+                self.write(m, "renews its stamp file", |it| it.is_copy = false);
             }
             Effect::Erase => {
                 self.world.machines[m].disk.is_contradicted = false;
@@ -146,6 +147,7 @@ impl Run {
         }
         wal.boot = how.after(boot);
         self.write(m, "records its boot", |it| it.wal = Some(wal));
+        self.write(m, "renews its stamp file", |it| it.is_copy = false);
         self.world.machines[m].wal().boot
     }
 

@@ -60,7 +60,6 @@ impl Run {
             let Err(reason) = peer.greet(own) else {
                 self.meet(n, m);
                 let peer = &mut self.world.machines[n];
-                peer.raft_mut().awaited.retain(|awaited| *awaited != id);
                 if let Err(at) = peer.disk.met.binary_search_by_key(&id, |(member, _)| *member) {
                     peer.disk.met.insert(at, (id, life));
                 }

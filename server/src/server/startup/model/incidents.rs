@@ -27,7 +27,10 @@ pub(super) enum Incident {
     /// The running member finds the damage itself.
     FindDamagedWal,
     FindDamagedState,
+    /// Of the whole volume, so the member cannot notice it.
     OldCopy,
+    /// An old copy, file by file.
+    FileCopy,
     /// With the next machine's directory.
     Swap,
     Force,
@@ -186,9 +189,11 @@ impl Run {
                 own.disk.store.as_mut()?.is_damaged = true;
                 "is stopped, and its store is damaged"
             }
-            Incident::OldCopy => {
+            Incident::OldCopy | Incident::FileCopy => {
                 own.disk = Disk::clone(own.backup.as_ref()?);
-                own.disk.wal.as_mut()?.forgot = Some(Forgetting::OldCopy);
+                own.disk.is_copy = incident == Incident::FileCopy;
+                own.disk.wal.as_mut()?.forgot =
+                    Some(if own.disk.is_copy { Forgetting::FileCopy } else { Forgetting::OldCopy });
                 self.world.ghost.copies_used += 1;
                 "gets an old copy of its directory"
             }

@@ -25,7 +25,6 @@ struct View<'a> {
     ids: Ids,
     known: BootId,
     dials: bool,
-    is_awaited: bool,
     /// The `Show` of a member that does not take part in Raft.
     shown: Option<&'a Keyed<Effect>>,
     running: Option<(&'a Log, &'a [Member], u64)>,
@@ -72,7 +71,7 @@ impl View<'_> {
             status: is_addressed.then_some(status),
             report: (is_addressed && !is_removed).then_some(report),
             stake: (is_addressed && !is_removed).then_some(stake),
-            is_awaited: is_addressed && self.is_awaited,
+            lists_other_server: false,
         }
     }
 
@@ -111,7 +110,6 @@ impl Machine {
             ids: own,
             known: latest.or(met).unwrap_or_default(),
             dials: self.roster().iter().any(|it| it.url == asker_url && it.id != own.1),
-            is_awaited: raft.is_some_and(|it| it.awaited.contains(&asker.1)),
             shown,
             running: raft.map(|_| (self.log(), self.roster(), self.wal().term)),
             has_leader: raft.is_some_and(|it| it.has_leader),

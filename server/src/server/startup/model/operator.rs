@@ -145,6 +145,7 @@ impl Run {
             Step::StopThis => own.stop(),
             Step::MountWal => own.disk.wal = own.disk.unmounted.take(),
             Step::SaveSnapshot => own.is_intact_data_member().then_some(())?,
+            Step::RemoveStamp => own.disk.is_copy = false,
             Step::EmptySetAside => own.disk.is_full = false,
             Step::AddThis if listed.as_ref()?.contains(&url) => {}
             Step::AddThis => self.add_at(host?, m, false)?,

@@ -72,6 +72,8 @@ impl Options {
             forces: self.forces,
             kind: self.kind(),
             dial_period: Duration::from_millis(400),
+            founding_wait: Duration::ZERO,
+            founds_with_quorum: false,
             election_timeout: Duration::from_secs(1),
             incarnation,
         }
@@ -135,7 +137,6 @@ pub(super) struct Raft {
     /// After resuming from an old copy: the term and index below which it votes for no log.
     pub floor: Option<(u64, u64)>,
     pub met: BTreeMap<NodeId, PeerState>,
-    pub awaited: Vec<NodeId>,
 }
 
 thread_local! {
@@ -262,8 +263,12 @@ impl Run {
             Effect::List => {
                 let mut disk = disk.clone();
                 disk.record.take_if(|_| self.is_earlier_release);
-                let parts =
-                    (disk.wal.as_ref().map(|it| it.owner), disk.store.is_some(), disk.is_full);
+                let parts = (
+                    disk.wal.as_ref().map(|it| it.owner),
+                    disk.store.is_some(),
+                    disk.is_full,
+                    disk.is_copy,
+                );
                 let input = (
                     "list",
                     &disk.record,

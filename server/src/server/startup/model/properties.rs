@@ -53,12 +53,10 @@ pub(super) enum Promise {
 pub(super) enum Assumption {
     /// If the only voter starts empty with `new`, or from an old copy, a witness reaches it within its short wait.
     SoleVoterIsDialled,
-    /// A quorum does not start empty with `new` while no witness is reachable.
-    NoEmptyQuorum,
+    /// Not all initial members start empty with `new` while no witness is reachable.
+    NotAllFoundersAreEmpty,
     /// A voter does not help to elect a leader from an old copy while no witness is reachable.
     WitnessIsReachable,
-    /// An added member does not lose its disk while no witness is reachable and a voter has never seen it.
-    AddedMemberWasSeen,
     /// The members that a force leaves out stay stopped, or learn of their removal before they lead. A forced old
     /// copy cannot remove the members that it never knew.
     ForcedOutMembersStop,
@@ -279,12 +277,24 @@ impl Run {
         let forgetful =
             quorum.iter().map(|&n| &world.machines[n]).find(|it| it.wal().forgot.is_some());
         let forgotten = forgetful.filter(|_| !has_witness).and_then(|it| match () {
+            // A member notices a copy of files, so only a second old copy can cost a write.
+            () if it.wal().forgot == Some(Forgetting::FileCopy) => {
+                (world.ghost.copies_used > 1).then_some(Assumption::WitnessIsReachable)
+            }
             () if own.is_sole_voter() => Some(Assumption::SoleVoterIsDialled),
             () if it.wal().forgot == Some(Forgetting::OldCopy) => {
                 Some(Assumption::WitnessIsReachable)
             }
-            () if own.log().index() == 0 => Some(Assumption::NoEmptyQuorum),
-            () => it.raft()?.founders.is_empty().then_some(Assumption::AddedMemberWasSeen),
+            () if own.log().index() == 0 => {
+                let has_data = |peer: &Machine| {
+                    own.options.listed.contains(&peer.options.url)
+                        && peer.disk.readable_wal().is_some_and(|wal| {
+                            wal.owner.0 == cluster && wal.log.writes & missing != 0
+                        })
+                };
+                (!world.machines.iter().any(has_data)).then_some(Assumption::NotAllFoundersAreEmpty)
+            }
+            () => None,
         });
         // A history that has restarted may lose a write only later, when the other one goes on.
         let has_begun_anew = own.log().index() == 0 || own.is_sole_voter();

@@ -133,13 +133,10 @@ impl Run {
                 continue;
             }
             let peer = &mut self.world.machines[n];
-            let (old, known) = (peer.log().clone(), peer.roster().to_vec());
+            let old = peer.log().clone();
             let raft = peer.raft_mut();
             let ids = raft.ids;
             raft.has_leader = true;
-            raft.awaited.extend(
-                log.members.iter().map(|it| it.id).filter(|id| known.iter().all(|it| it.id != *id)),
-            );
             raft.met.retain(|id, met| {
                 !log.removed.contains(id)
                     && log.life(*id).is_none_or(|(life, _)| met.outlasts(life))

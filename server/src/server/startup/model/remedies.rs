@@ -110,6 +110,9 @@ impl World {
                     && team.contains(&home)
                     && (there.is_empty() || there.disk.home == Some(m))
             }),
+            When::DirectoryWasMoved => {
+                own.disk.readable_wal().is_some_and(|it| it.forgot.is_none())
+            }
             When::KeepingOwn | When::ReadingData | When::SetAsideIsFull => true,
             When::RoleFlagIsWrong => {
                 // An arbiter's old copy, of a member that has since become a data member.

@@ -31,6 +31,10 @@ pub(super) enum Rule {
     NoForceBesideAForce,
     /// Broken by hiding the other members in the flags.
     FlagsNameTheCluster,
+    /// Broken by `--found-with-quorum`.
+    AllFoundersAnswer,
+    /// Broken by hiding that the files were copied.
+    CopiesAreOld,
     /// Broken by a wait of zero length.
     EmptyQuorumWaitsForCallers,
     /// Broken by hiding the lists that lack a wiped member's id.
@@ -43,6 +47,7 @@ impl Rule {
     pub(super) fn distort_flags(self, flags: &mut Flags) {
         match self {
             Rule::FlagsNameTheCluster => flags.other_urls.clear(),
+            Rule::AllFoundersAnswer => flags.founds_with_quorum = true,
             Rule::EmptyQuorumWaitsForCallers => flags.dial_period = Duration::ZERO,
             _ => {}
         }
@@ -62,6 +67,7 @@ impl Rule {
                     roster.cluster_id = cluster_id;
                 }
             }
+            (Rule::CopiesAreOld, Event::Listed(files)) => files.is_copy = false,
             (Rule::ConflictsWaitForAnOperator, Event::Listed(files)) => {
                 files.markers.remove(&Marker::Superseded);
                 if let Some(record) =

@@ -5,15 +5,14 @@ use stateright::{Checker, HasDiscoveries, Model, Property};
 
 use super::incidents::Incident::{
     self, Add, AddAgain, AddLearner, ChangeKind, CutOff, DamageState, DamageWal, EarlierRelease,
-    FindDamagedState, FindDamagedWal, Force, ForceAll, Found, LoseState, LoseWal, Move, OldCopy,
-    Remove, Restore, RestoreAll, RestoreAlone, Reuse, Stop, StopAll, StrayAdd, Swap, Wipe,
+    FileCopy, FindDamagedState, FindDamagedWal, Force, ForceAll, Found, LoseState, LoseWal, Move,
+    OldCopy, Remove, Restore, RestoreAll, RestoreAlone, Reuse, Stop, StopAll, StrayAdd, Swap, Wipe,
 };
-use super::process::LONG;
 use super::properties::Assumption;
 use super::shapes::{Cluster, Shape, directories};
-use super::{Action, Budget, CURABLE, Machine, Recovery, SAFE, World};
+use super::{Budget, CURABLE, Machine, Recovery, SAFE, World};
 
-const INCIDENTS: [Incident; 27] = [
+const INCIDENTS: [Incident; 28] = [
     Stop,
     StopAll,
     CutOff,
@@ -25,6 +24,7 @@ const INCIDENTS: [Incident; 27] = [
     FindDamagedWal,
     FindDamagedState,
     OldCopy,
+    FileCopy,
     Swap,
     Force,
     ForceAll,
@@ -219,11 +219,10 @@ fn a_replaced_cluster_takes_its_former_members_back() {
 
 #[test]
 fn every_assumption_is_needed() {
-    let cases: [(_, _, &[_], _); 6] = [
+    let cases: [(_, _, &[_], _); 5] = [
         (Assumption::SoleVoterIsDialled, Shape::Sole, &[Wipe], budget(1, 0, 0)),
-        (Assumption::NoEmptyQuorum, Shape::Pair, &[Wipe], budget(2, 0, 0)),
+        (Assumption::NotAllFoundersAreEmpty, Shape::Pair, &[Wipe], budget(2, 0, 0)),
         (Assumption::WitnessIsReachable, Shape::Pair, &[OldCopy], budget(2, 0, 0)),
-        (Assumption::AddedMemberWasSeen, Shape::Pair, &[Wipe], budget(4, 0, 1)),
         (Assumption::ForcedOutMembersStop, Shape::WithLearner, &[Force, CutOff], budget(2, 0, 1)),
         (Assumption::ReplacedMembersStop, Shape::Grown, &[Restore], budget(1, 0, 1)),
     ];
@@ -233,22 +232,6 @@ fn every_assumption_is_needed() {
         });
         let mut model = cluster(&[Cluster::new(shape)], incidents, left);
         model.spares_others = shape == Shape::Grown;
-        if assumption == Assumption::AddedMemberWasSeen {
-            // Four incidents are too many to search, so the first two are given.
-            let script = [
-                (2, Action::Suffer(Add)),
-                (1, Action::Suffer(CutOff)),
-                (2, Action::Start),
-                (2, Action::Poll(LONG)),
-                (0, Action::Write),
-            ];
-            let mut run = model.run(&model.beginnings[0].1, false);
-            script.into_iter().try_for_each(|(m, action)| run.act(m, action)).unwrap();
-            model.beginnings = vec![(
-                "m1 and m2 add m3. While m2 is cut off, m1 and m3 commit write 2".to_owned(),
-                run.world,
-            )];
-        }
         let (story, world) = find(
             Recovery { goals: vec![goal], doubted: Some(assumption), ..model },
             "loses a write",

@@ -5,8 +5,8 @@ use stateright::{Checker, Model};
 
 use super::Action::{self, Start, Suffer, Write};
 use super::incidents::Incident::{
-    self, AddAgain, CutOff, DamageWal, Force, ForceAll, LoseWal, OldCopy, RestoreAlone, Reuse,
-    Stop, StopAll, StrayAdd, Wipe,
+    self, AddAgain, CutOff, DamageWal, FileCopy, Force, ForceAll, LoseWal, OldCopy, RestoreAlone,
+    Reuse, Stop, StopAll, StrayAdd, Wipe,
 };
 use super::properties::Promise;
 use super::rules::Rule;
@@ -264,6 +264,23 @@ fn without_a_wait_for_callers_an_empty_quorum_forms_beside_a_learner() {
             5. m1 is elected. m1 lacks write 1. This violates LeadersHaveAllWrites. m3 is rejected: Forked. m3 records the phase Forked. m3 exits: Restart.
         "]],
     );
+}
+
+#[test]
+fn without_all_founders_an_empty_majority_founds_the_cluster_again() {
+    breaking_after(
+        Rule::AllFoundersAnswer,
+        (Shape::Three, &[(0, Suffer(Wipe)), (1, Suffer(Wipe)), (2, Suffer(Stop))]),
+        (&[], budget(0, 0, 0)),
+        Promise::LeadersHaveAllWrites,
+        expect![[""]],
+    );
+}
+
+#[test]
+fn without_the_birth_stamp_a_copied_directory_loses_a_write() {
+    let (rule, cluster) = (Rule::CopiesAreOld, Cluster::new(Shape::Sole));
+    breaking(rule, cluster, &[FileCopy], Promise::LeadersHaveAllWrites, expect![[""]]);
 }
 
 /// m2 has learnt of its wipe. Then m1 is restored alone, and adds m2 without emptying its directory.

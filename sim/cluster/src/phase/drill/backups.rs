@@ -299,7 +299,7 @@ impl Drill {
         }
         self.contents.insert(history, backup.contents.clone());
         let node = self.node(member);
-        (node.directory, node.history, node.awaits) = (Directory::Intact, history, false);
+        (node.directory, node.history) = (Directory::Intact, history);
         Ok(())
     }
 }

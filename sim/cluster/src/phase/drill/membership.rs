@@ -28,7 +28,6 @@ impl Drill {
         if !self.change(member, Change::Add { is_learner: !is_voter }, row).await? {
             return self.start_rest().await;
         }
-        self.situation.nodes.values_mut().for_each(|it| it.awaits = it.is_running);
         if !is_degraded && self.situation.voters() > 1 && !self.one_in(3) {
             let stopped = self.shuffled(self.all());
             let count = self.stream.between(1, stopped.len() as u64 - 1) as usize;

@@ -145,7 +145,6 @@ impl Drill {
         }
         self.transcript.set_running(member, false);
         self.exits.retain(|(it, _)| *it != member);
-        let stopped = self.node(member);
-        (stopped.is_running, stopped.awaits) = (false, false);
+        self.node(member).is_running = false;
     }
 }

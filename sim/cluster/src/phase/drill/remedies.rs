@@ -258,7 +258,6 @@ impl Drill {
 
     async fn add_as(&mut self, member: Member, role: Role, is_voter: bool) -> Outcome {
         self.change(member, Change::Add { is_learner: !is_voter }, Row::Add).await?;
-        self.situation.nodes.values_mut().for_each(|node| node.awaits = node.is_running);
         self.provision(member, Node::stopped(role, is_voter, Directory::New));
         Ok(())
     }

@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use mettle_checker::epochs::DURABLE;
 use mettle_checker::history::{RangeRequest, Request};
 use mettle_observe::model::{Impairment, Listed, Role};
+use mettle_scenarios::checks;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 use mettle_world::member::Member;
 use mettle_world::trace::Kind;
@@ -18,9 +19,12 @@ use crate::client::Client;
 use crate::client::snapshot::all_keys;
 use crate::context::RunContext;
 
-/// An earlier epoch, and a revision of it that the current epoch must have.
+/// An earlier epoch and a revision of it that the current epoch must have, and the highest revision that clients saw.
 #[derive(Default)]
-struct Inherited(Mutex<Option<(usize, i64)>>);
+struct Inherited(Mutex<(Option<(usize, i64)>, i64)>);
+
+/// More revisions than any run writes, so a larger step is a skip.
+const WRITES_MAX: i64 = 1 << 20;
 
 /// Ends the epoch, because members may now have different histories.
 pub(super) fn end(run: &RunContext) {
@@ -49,7 +53,8 @@ pub(super) fn begin(run: &RunContext, inherited: Option<(usize, i64)>, outside: 
     }
     model.set_contested(!outside.is_empty(), now_ns);
     run.observer.begin_epoch(&run.cluster.running());
-    *model.shared(Inherited::default).0.lock().expect("no holder panics") = inherited;
+    *model.shared(Inherited::default).0.lock().expect("no holder panics") =
+        (inherited, run.recorder.revision());
 }
 
 pub(super) fn is_contested(run: &RunContext) -> bool {
@@ -205,7 +210,7 @@ pub(super) async fn open(
         // From now on every write must survive, and the operator may not have seen the member serve yet.
         model.update(at, |it| it.flags.force = false);
     }
-    let (mut inherited, from) =
+    let (mut inherited, (from, seen)) =
         (None, *model.shared(Inherited::default).0.lock().expect("no holder panics"));
     if let Some((parent, revision)) = from {
         let (id, called) = read_all(revision).await;
@@ -225,6 +230,14 @@ pub(super) async fn open(
     let (id, called) = read_all(0).await;
     let revision = called.response()?.header()?.revision;
     is_due()?;
+    if let Some((_, last)) = from.filter(|it| it.1 < seen && run.capabilities().takes_plan_settings)
+    {
+        let reason = format!(
+            "{at} has continued from revision {last} to {revision} in a new epoch, although clients had seen revisions \
+             up to {seen} before"
+        );
+        run.verify(checks::NEW_REVISIONS, revision - last >= WRITES_MAX, reason);
+    }
     run.recorder.open_epoch(revision);
     model.update_epoch(|it| {
         (it.opened_ns, it.store, it.inherited) =

@@ -1,9 +1,11 @@
 //! Restarts a member with `--force-new-cluster`. The action takes effect if the member then acknowledges a write.
 
+use mettle_observe::model::Impairment;
 use mettle_scenarios::checks;
 use mettle_scenarios::time::SECOND;
 use mettle_world::member::Member;
 
+use super::markers::key;
 use super::members::list_at;
 use super::{Maintainer, POLL, RETRY_NS, epochs, outsiders};
 use crate::action::operator::oracle::Row;
@@ -41,6 +43,7 @@ impl Maintainer {
             self.declare(&alone);
             epochs::begin(&self.run, inherited, &[]);
         }
+        let (started_ns, witnesses) = (self.now_ns(), self.peers_with_later_writes(member));
         let refusals = self.run.observer.times_reached(SPENT);
         self.operator.start(&[member]);
         let (until_ns, mut is_served) = (self.now_ns() + RETRY_NS, false);
@@ -69,6 +72,15 @@ impl Maintainer {
                 self.markers.state().exposures.pop();
             }
         }
+        let witness = witnesses.iter().find(|(peer, _)| self.could_talk(member, *peer, started_ns));
+        if let Some((peer, marker)) = witness.filter(|_| is_certain) {
+            let reason = format!(
+                "{member} applied --force-new-cluster beside {peer}, which was running and reachable, and held the \
+                 acknowledged write of {} that {member} lacks",
+                key(*marker)
+            );
+            self.run.verify(checks::MUST_REFUSE, !is_served || size != 1, reason);
+        }
         if is_certain && is_served && size > 0 {
             let reason = format!("{member} lists {size} members after --force-new-cluster");
             self.run.verify(checks::FORCED_ALONE, size == 1, reason);
@@ -84,5 +96,31 @@ impl Maintainer {
         // This affects only the next start. The running process keeps its arguments.
         self.operator.set_force(member, keep_flag);
         is_served
+    }
+
+    /// Returns the running members of the same history that hold an acknowledged marker which `member` lacks.
+    fn peers_with_later_writes(&self, member: Member) -> Vec<(Member, u32)> {
+        let epoch = self.data.epoch_of(member).filter(|_| !self.markers.has_doubts());
+        let is_peer = |peer: &Member| {
+            epoch.is_some()
+                && self.model().epoch_of(*peer) == epoch
+                && self.run.budget.is_whole(*peer)
+        };
+        let (own, acks) = (self.data.held_by(member), self.markers.acks());
+        let missing = acks.iter().filter(|ack| ack.is_inside && !own.contains(&ack.number));
+        let running = self.run.cluster.running().into_iter().filter(|peer| *peer != member);
+        let later = |peer| {
+            let held = self.data.held_by(peer);
+            Some((peer, missing.clone().find(|ack| held.contains(&ack.number))?.number))
+        };
+        running.filter(is_peer).filter_map(later).collect()
+    }
+
+    /// Returns whether no fault but the current action on `member` has touched the two members after `since_ns`.
+    fn could_talk(&self, member: Member, peer: Member, since_ns: u64) -> bool {
+        let periods = self.model().periods(Impairment::Targeted);
+        let count =
+            |of| periods.iter().filter(|(it, time)| *it == of && time.end > since_ns).count();
+        count(member) == 1 && count(peer) == 0
     }
 }

@@ -67,13 +67,11 @@ pub(crate) struct Node {
     pub(crate) directory: Directory,
     /// Members with different numbers are forked. The cluster that lists a lone member has 0.
     pub(crate) history: u8,
-    /// Whether it has run without a restart since it applied the latest addition.
-    pub(crate) awaits: bool,
 }
 
 impl Node {
     pub(crate) fn stopped(role: Role, is_voter: bool, directory: Directory) -> Node {
-        Node { role, is_voter, is_running: false, directory, history: 0, awaits: false }
+        Node { role, is_voter, is_running: false, directory, history: 0 }
     }
 
     pub(crate) fn is_data_voter(self) -> bool {
@@ -119,10 +117,8 @@ impl Situation {
     fn first_start(&self, history: u8) -> Option<Row> {
         let empty = self.running(history, |it| it.directory == Directory::New);
         let intact = self.running(history, |it| it.directory == Directory::Intact);
-        if empty >= self.quorum() || empty + intact + self.quorum() > self.voters() + 1 {
-            return Some(Row::FirstStart);
-        }
-        (self.running(history, |it| it.awaits) + 1 >= self.quorum()).then_some(Row::Awaited)
+        let has_witnesses = intact > 0 && empty + intact + self.quorum() > self.voters() + 1;
+        (empty == self.voters() || has_witnesses).then_some(Row::FirstStart)
     }
 
     /// Returns whether a history elects a leader, or `None` if that depends on how much of the log is left.

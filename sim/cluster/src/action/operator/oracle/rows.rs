@@ -39,7 +39,6 @@ rows! {
     OnlyVoter: "the only voter" => Serves;
     NoQuorum: "intact without a quorum" => Waits;
     FirstStart: "first start" => Serves;
-    Awaited: "first start of an awaited member" => Serves;
     NoWitnesses: "first start with too few peers" => Waits;
     Wiped: "wiped beside a quorum" => Serves;
     WipedWaits: "wiped without a quorum" => Waits;

@@ -41,11 +41,9 @@ fn a_lost_state_without_a_leader_may_need_a_stopped_source() {
 }
 
 #[test]
-fn a_late_member_of_three_needs_both_others_unless_it_is_awaited() {
-    let mut late = cluster(3, &[New, Intact]);
-    assert_eq!(late.predict(Member::first()), Some(Row::NoWitnesses));
-    second(&mut late).awaits = true;
-    assert_eq!(late.predict(Member::first()), Some(Row::Awaited));
+fn a_new_member_of_three_needs_both_others() {
+    assert_eq!(cluster(3, &[New, Intact]).predict(Member::first()), Some(Row::NoWitnesses));
+    assert_eq!(cluster(3, &[New, New]).predict(Member::first()), Some(Row::NoWitnesses));
     assert_eq!(cluster(3, &[New, Intact, Intact]).predict(Member::first()), Some(Row::FirstStart));
 }
 
