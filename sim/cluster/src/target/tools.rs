@@ -125,6 +125,8 @@ pub struct DrillSettings {
     pub learners_max: u32,
     /// `--strict-reconfig-check`.
     pub is_strict: bool,
+    /// `--found-with-quorum`.
+    pub founds_with_quorum: bool,
     /// Whether it stores no keys.
     pub is_arbiter: bool,
     /// Whether it is a read replica.

@@ -53,6 +53,7 @@ pub(super) fn service_of(
     let settings = settings(spec, target);
     extend_until_drained(spec, &mut exemptions, &history.records, &settings);
     exemptions.extend(of_operator(model));
+    exemptions.extend(of_only_founder(spec, target));
     let is_short = spec.unrestricted && too_few_are_left(spec.voters(), stops);
     let end = |stop: &Stop| {
         let mut obstacles = peer_downtimes(spec.voters(), stop, stops);
@@ -188,6 +189,15 @@ fn of_default_timeout(exemptions: &[Exemption]) -> Vec<Exemption> {
 
 fn of_all(members: u64, time: Range<u64>, what: &str, impact: Impact) -> Exemption {
     Exemption::of_members((1..=members).collect(), time, what.to_owned(), impact)
+}
+
+/// Exempts the five election timeouts for which an executable `mettled` listens before it founds a cluster alone.
+fn of_only_founder(spec: &RunSpec, target: &dyn Target) -> Option<Exemption> {
+    let capabilities = target.capabilities();
+    let listens = capabilities.rejects_other_histories && !capabilities.takes_plan_settings;
+    let time = 0..5 * spec.cluster.election_ms * MILLISECOND;
+    (listens && spec.voters() == 1)
+        .then(|| of_all(spec.members.into(), time, "founding", Impact::Outage))
 }
 
 /// Exempts the members that the operator has stopped or displaced, or whose membership it has left uncertain.

@@ -43,6 +43,8 @@ pub fn config(plan: &Plan, number: Member, boot: u64) -> Config {
     let mut limits = Limits { is_read_replica, ..limits(&drawn) };
     // Shorten the wait before membership changes are allowed, because a run lasts only about a minute.
     limits.healthy_after = Duration::from_millis(plan.cluster.election_ms);
+    // An only founder would spend much of a short run listening for callers.
+    limits.founds_with_quorum = plan.voters() == 1;
     limits.has_atomic_sectors = plan.disk.unsynced.torn_permille == 0;
     limits.store.is_keyless = plan.arbiter() == Some(number.into());
     let initial_cluster = Member::all(if is_read_replica { plan.members } else { plan.voters() })

@@ -273,6 +273,7 @@ fn in_drill(plan: &Plan, drill: &DrillSettings) -> Config {
     (limits.healthy_after, limits.note_after) = (drill.election, drill.lease_checkpoint);
     // A drill compares a copy with its source revision by revision.
     limits.reuses_revisions = true;
+    limits.founds_with_quorum = drill.founds_with_quorum;
     // These would take most of the CPU time of an idle cluster.
     (limits.checks, limits.scrub_after) = (usual.checks, usual.scrub_after);
     tuned

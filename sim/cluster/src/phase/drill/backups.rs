@@ -23,6 +23,8 @@ pub(super) struct Backup {
 
 impl Drill {
     pub(super) async fn restore(&mut self) -> Outcome {
+        // These incidents are about what follows once members with different histories have started.
+        self.found_with_quorum();
         let has_learners = self.situation.voters() < self.all().len();
         let is_as_founded = !has_learners && self.founding.cluster == with_urls(&self.all());
         if let Some(backup) = self.origin.take().filter(|_| is_as_founded) {

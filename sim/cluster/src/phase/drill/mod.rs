@@ -167,6 +167,7 @@ impl Drill {
             lease_checkpoint: writes::CHECKPOINT,
             learners_max: MEMBERS_MAX as u32,
             is_strict,
+            founds_with_quorum: false,
             is_arbiter: false,
             is_replica: false,
         };
@@ -298,16 +299,28 @@ impl Drill {
     async fn found(&mut self) -> Outcome {
         self.founding.token = self.one_in(2).then(|| NAME.to_owned());
         self.draw_founders();
-        if self.one_in(2) {
+        let way = self.stream.below(4);
+        if way == 0 {
+            self.found_with_quorum();
+        }
+        if way < 2 {
             for member in self.shuffled(self.all()).into_iter().take(self.situation.quorum()) {
                 self.start(member).await;
             }
             self.verify().await?;
+        }
+        if way == 0 {
             self.write().await?;
             let stopped = self.some_of(self.running());
             self.stop(&stopped).await;
         }
         self.start_rest().await
+    }
+
+    /// Gives `--found-with-quorum` to every member that starts from now on.
+    fn found_with_quorum(&mut self) {
+        self.operator.machines.settings.founds_with_quorum = true;
+        self.situation.founds_with_quorum = true;
     }
 
     fn draw_founders(&mut self) {

@@ -33,6 +33,7 @@ impl Maintainer {
             .filter(|_| is_whole)
             .zip(self.run.observer.revision_of(member));
         let alone = [(member, self.operator.flags(member).peer_url)];
+        let (started_ns, witnesses) = (self.now_ns(), self.peers_with_later_writes(member));
         self.operator.set_force(member, true);
         self.data.expose_forced(member);
         self.markers.displace(&self.run, member);
@@ -43,7 +44,6 @@ impl Maintainer {
             self.declare(&alone);
             epochs::begin(&self.run, inherited, &[]);
         }
-        let (started_ns, witnesses) = (self.now_ns(), self.peers_with_later_writes(member));
         let refusals = self.run.observer.times_reached(SPENT);
         self.operator.start(&[member]);
         let (until_ns, mut is_served) = (self.now_ns() + RETRY_NS, false);

@@ -68,6 +68,7 @@ fn prepare(run: &RunContext, planned: &PlannedAction) {
     }
     super::prepare(run, planned);
     let settings = DrillSettings {
+        founds_with_quorum: true,
         boot: 0,
         election: Duration::from_nanos(run.election_ns()),
         lease_checkpoint: Duration::from_mins(5),

@@ -35,7 +35,8 @@ impl Maintainer {
                 Some((it, Node { is_running, ..Node::stopped(machine.role, is_voter, directory) }))
             };
             let nodes = Member::all(self.run.spec.members).filter_map(node).collect();
-            Situation { nodes, forced: is_forced.then_some(member), behind: None }.predict(member)
+            Situation { nodes, forced: is_forced.then_some(member), ..Situation::default() }
+                .predict(member)
         });
         listed.filter(|row| promoted.map(Row::expected) == Some(row.expected()))
     }

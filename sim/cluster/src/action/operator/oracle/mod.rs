@@ -92,6 +92,8 @@ pub(crate) struct Situation {
     pub(crate) forced: Option<Member>,
     /// A member that lacks writes which all running members have.
     pub(crate) behind: Option<Member>,
+    /// The members have `--found-with-quorum`.
+    pub(crate) founds_with_quorum: bool,
 }
 
 impl Situation {
@@ -117,8 +119,9 @@ impl Situation {
     fn first_start(&self, history: u8) -> Option<Row> {
         let empty = self.running(history, |it| it.directory == Directory::New);
         let intact = self.running(history, |it| it.directory == Directory::Intact);
+        let founders = if self.founds_with_quorum { self.quorum() } else { self.voters() };
         let has_witnesses = intact > 0 && empty + intact + self.quorum() > self.voters() + 1;
-        (empty == self.voters() || has_witnesses).then_some(Row::FirstStart)
+        (empty >= founders || has_witnesses).then_some(Row::FirstStart)
     }
 
     /// Returns whether a history elects a leader, or `None` if that depends on how much of the log is left.
