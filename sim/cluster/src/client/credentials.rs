@@ -136,6 +136,7 @@ impl Client {
             && (is_stale_token(error) || is_denial(error));
         self.recorder.accounts().may_be_enabled()
             && (is_from_proxy
-                || error.ends_with("authentication was enabled after the watch was created"))
+                || error.ends_with("authentication was enabled after the watch was created")
+                || error.ends_with("the password was changed after the watch was created"))
     }
 }

@@ -47,7 +47,10 @@ impl CommandLine {
     /// Parses the arguments as `mettled` does. Timing and limits come from `tuned`, because some of these settings have
     /// no flag.
     pub fn config(&self, member: Member, start: u64, tuned: Config) -> Config {
-        parse_flags(&self.clone().into_flags(), member, start, tuned)
+        let mut config = parse_flags(&self.clone().into_flags(), member, start, tuned);
+        // A cluster that grows from one founder should start as soon as any other.
+        config.limits.founds_with_quorum |= start == 1 && config.initial_cluster.len() == 1;
+        config
     }
 
     pub(crate) fn from_flags(flags: Flags) -> CommandLine {

@@ -23,8 +23,6 @@ pub(super) struct Backup {
 
 impl Drill {
     pub(super) async fn restore(&mut self) -> Outcome {
-        // These incidents are about what follows once members with different histories have started.
-        self.found_with_quorum();
         let has_learners = self.situation.voters() < self.all().len();
         let is_as_founded = !has_learners && self.founding.cluster == with_urls(&self.all());
         if let Some(backup) = self.origin.take().filter(|_| is_as_founded) {
@@ -286,6 +284,8 @@ impl Drill {
         history: u8,
         flags: &Flags,
     ) -> Outcome {
+        // A drill is about what follows once members with different histories have started.
+        self.found_with_quorum();
         let is_used = self.node(member).is_running && self.one_in(4);
         self.stop(&[member]).await;
         self.step(format!("restore {member} as history {history}"));

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use mettle_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 use mettle_api::etcdserverpb::{self as pb, request_op::Request};
+use mettle_scenarios::checks;
 use mettle_world::memory;
 
 use super::rig::{Checked, Rig, ensure};
@@ -30,10 +31,10 @@ pub(super) async fn run(rig: &Rig) -> Checked {
     let last_first = pb::RangeRequest { sort_order: SortOrder::Descend.into(), ..all.clone() };
 
     kv.range(pb::RangeRequest { keys_only: true, ..last_first.clone() }).await?;
-    check(rig, "a range of keys only", 0).await?;
+    check(rig, "a range of keys only", 0).await;
     kv.range(pb::RangeRequest { sort_target: SortTarget::Value.into(), limit: 1, ..last_first })
         .await?;
-    check(rig, "a range for the highest value", 0).await?;
+    check(rig, "a range for the highest value", 0).await;
 
     let put = Request::RequestPut(pb::PutRequest { key: "~m".into(), ..Default::default() });
     let txn = |lists: usize| {
@@ -44,29 +45,29 @@ pub(super) async fn run(rig: &Rig) -> Checked {
     };
     let is_refused = kv.txn(txn(100)).await.is_err();
     ensure!(rig, is_refused, "a transaction got a response of 300 MB");
-    check(rig, "a transaction with 100 ranges", 0).await?;
+    check(rig, "a transaction with 100 ranges", 0).await;
     kv.txn(txn(1)).await?;
-    check(rig, "a transaction with a range", VALUES * VALUE_BYTES).await?;
+    check(rig, "a transaction with a range", VALUES * VALUE_BYTES).await;
 
     kv.delete_range(pb::DeleteRangeRequest { key, range_end, prev_kv: false }).await?;
-    check(rig, "a delete without `prev_kv`", 0).await
+    check(rig, "a delete without `prev_kv`", 0).await;
+    Ok(())
 }
 
 /// Checks every member's jobs since the last call. Only the member that was called may hold `response_bytes`.
-async fn check(rig: &Rig, request: &str, response_bytes: usize) -> Checked {
+async fn check(rig: &Rig, request: &str, response_bytes: usize) {
     rig.pause(FLUSH_MS / 10).await;
     for (member, bytes) in memory::take_peaks() {
         // Records are read into one buffer, and then copied from it.
         let allowed = BUDGET_BYTES + if member == rig.member { 2 * response_bytes } else { 0 };
-        ensure!(
-            rig,
-            bytes <= allowed,
+        let reason = format!(
             "{member} took {} KiB of memory for {request} at {}, on {} KiB of values; expected at most {} KiB",
             bytes >> 10,
             rig.member,
             (VALUES * VALUE_BYTES) >> 10,
             allowed >> 10
         );
+        // Unlike a session's other failures, this one has no excuse in a slow or refused request.
+        rig.run.verify(checks::MEMORY_BOUNDED, bytes <= allowed, reason);
     }
-    Ok(())
 }
