@@ -192,7 +192,9 @@ fn parse_args(
         is_said
     });
     // Lists may have a space after each comma.
-    own.values_mut().for_each(|value| *value = value.replace(", ", ","));
+    for value in own.values_mut() {
+        *value = value.replace(", ", ",");
+    }
     given.extend(own.iter().map(|(name, value)| format!("--{name}={value}")));
     // clap would treat an empty environment variable as a value, so detach those from their flags. The others stay
     // attached so that `--help` lists them.

@@ -329,8 +329,7 @@ impl Flags {
             security.plain.extend(addresses(flag, plain)?);
         }
         flags.check_effect(&security)?;
-        let Security { listens, plain, .. } = &mut security;
-        plain.retain(|addr| listens.contains_key(addr));
+        security.plain.retain(|addr| security.listens.contains_key(addr));
         security.peers = peer.is_given().then(|| peer.credentials("a new peer")).transpose()?;
         let cluster = self.cluster();
         let urls = cluster.split(',').filter_map(|member| Some(member.split_once('=')?.1));

@@ -93,11 +93,10 @@ impl Running {
         peers.follow_members(&components.members);
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();
-        let (queues, space) = ((writer_jobs, inbox.clone()), ballast.clone());
+        let (queues, room) = ((writer_jobs, inbox.clone()), ballast.clone());
         let (host, wait) = (platform.clone(), config.election_timeout);
-        let writes = wal_writer::work(wal, host, space, metrics.clone(), queues, wait);
         // Not `spawn_lasting`: the writer returns normally when the event loop exits.
-        tasks.spawn("log writer", writes);
+        tasks.spawn("log writer", wal_writer::work(wal, host, room, metrics.clone(), queues, wait));
         let (lessor, asked) = mpsc::channel(LEASES_ASKED_MAX);
         let (relay, relayed) = mpsc::channel(LEASES_ASKED_MAX);
         let (cores, now) = (platform.clock.cores(), platform.clock.now());

@@ -34,7 +34,7 @@ async fn create(dir: &Path) {
     let mut build = SnapshotBuilder::begin(config.identity().unwrap().cluster_id, position, leases);
     let mut policy = Policy::default();
     for n in 0..1000 {
-        policy.roles.insert(format!("role-{n:01000}"), std::iter::empty().collect());
+        policy.roles.insert_mut(format!("role-{n:01000}"), std::iter::empty().collect());
     }
     build.auth(&policy.into());
     let (sender, chunks) = tokio::sync::mpsc::channel(1);

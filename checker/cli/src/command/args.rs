@@ -199,6 +199,7 @@ impl Args {
             replaced: self.replaced,
             every_grant: self.every_grant,
             election_timeout_ms: self.election_timeout_ms,
+            catches_up_first: false,
         };
         Options { steps: self.steps, lease_tolerance_ns, memory_bytes, cluster }
     }

@@ -214,7 +214,7 @@ fn a_new_user_does_not_own_the_streams_of_a_deleted_one_with_its_name() {
     let grant = || AuthChange::GrantRole { user: user(), role: ROOT.into() };
     let first = after([add("one"), grant()]);
     let read = |state: AuthState| {
-        let mut owner = Owner::new(user(), Arc::clone(first.policy()));
+        let mut owner = Owner::new(user(), false, Arc::clone(first.policy()));
         assert!(owner.update(state.policy()));
         owner.read(&KeyRange { key: "k".into(), range_end: Bytes::new() })
     };

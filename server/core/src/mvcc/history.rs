@@ -175,10 +175,13 @@ impl View<'_> {
     }
 }
 
+/// An event, and where its previous value is.
+type ScannedEvent = (Event, Option<IndexEntry>);
+
 /// The events of a scan. Their previous values are read last, once it is known that they fit in memory.
 #[derive(Default)]
 struct EventBuffer {
-    changes: Vec<(i64, Vec<(Event, Option<IndexEntry>)>)>,
+    changes: Vec<(i64, Vec<ScannedEvent>)>,
     bytes: usize,
     /// The part of `bytes` that belongs to the last revision.
     last_bytes: usize,
@@ -218,7 +221,7 @@ impl EventBuffer {
     }
 
     fn until(self, view: &View<'_>, next: i64) -> Result<History, StoreError> {
-        let complete = |(event, before): (Event, Option<IndexEntry>)| {
+        let complete = |(event, before): ScannedEvent| {
             Ok(Event { prev_kv: before.map(|entry| view.kv(&entry)).transpose()?, ..event })
         };
         let mut changes = Vec::with_capacity(self.changes.len());

@@ -358,6 +358,7 @@ mod tests {
     fn a_scan_ends_when_all_active_watchers_are_full() {
         let behind = |key: &'static str, next, free_bytes| LaggingWatcher {
             name: (StreamId(1), next),
+            wants_previous: false,
             number: 1,
             range: KeyRange::single(key),
             next,

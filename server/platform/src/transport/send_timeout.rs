@@ -40,16 +40,25 @@ const CONTENTION_INTERVAL: Duration = Duration::from_millis(500);
 /// Counts the requests that wait for the memory of other responses. As an extension of a response with a
 /// [`SendTimeout`], it closes the connection if the client is slow while any request waits.
 #[derive(Clone, Debug, Default)]
-pub struct Contention(Arc<Arc<()>>);
+pub struct Contention(Arc<AtomicU64>);
+
+struct Waiting(Arc<AtomicU64>);
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
 
 impl Contention {
     /// Counts a request as waiting until the result is dropped.
     pub fn enter(&self) -> impl Send + use<> {
-        Arc::clone(&*self.0)
+        self.0.fetch_add(1, Ordering::Relaxed);
+        Waiting(Arc::clone(&self.0))
     }
 
     fn exists(&self) -> bool {
-        Arc::strong_count(&*self.0) > 1
+        self.0.load(Ordering::Relaxed) > 0
     }
 }
 

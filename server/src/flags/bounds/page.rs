@@ -130,7 +130,7 @@ fn constants_of_access() -> impl Iterator<Item = Row> {
     rows.into_iter().map(|(what, limit, beyond)| (what, limit, String::new(), beyond))
 }
 
-fn constants() -> [Row; 11] {
+fn constants() -> [Row; 15] {
     [
         (
             "bytes of client proposals awaiting a response",

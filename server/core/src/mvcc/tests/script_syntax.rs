@@ -191,6 +191,7 @@ pub(crate) fn tell_applied(applied: Result<Applied, Rejected>) -> String {
         Ok(Applied::Publish(())) => "published".to_owned(),
         Ok(
             applied @ (Applied::LeaseGrant(_)
+            | Applied::TooLarge
             | Applied::LeaseRevoke(_)
             | Applied::LeaseExpire(_)
             | Applied::LeaseNote(_)

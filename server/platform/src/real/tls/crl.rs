@@ -91,6 +91,7 @@ impl Revoked {
 
     /// Returns whether an open connection's certificates are revoked. An unreadable file closes no connection, because
     /// it may be in the middle of its replacement.
+    #[expect(clippy::disallowed_methods, reason = "TLS runs only on the real platform")]
     pub(super) fn still_lists(&self, own: &[BigUint]) -> bool {
         let mut reloaded = self.reloaded.lock().expect("lock poisoned");
         if reloaded.is_none_or(|at| at.elapsed() >= RELOAD_INTERVAL) {
@@ -157,7 +158,8 @@ mod tests {
         std::fs::write(&path, "no list").unwrap();
         let written = std::fs::metadata(&path).unwrap().ctime() as u64;
         let at = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(written + seconds));
-        let revoked = Revoked { path: path.clone(), last: Mutex::default() };
+        let revoked =
+            Revoked { path: path.clone(), reloaded: Mutex::default(), last: Mutex::default() };
         // Replace the cached contents with a valid list. The check then fails only if the invalid file is re-read.
         let is_read_again = |first: UnixTime, between: &dyn Fn()| {
             let reading = revoked.read(None, first).unwrap();

@@ -14,6 +14,7 @@ use super::crl::{RELOAD_INTERVAL, Revoked, serials_of};
 use crate::Stream;
 
 /// Returns a stream that fails soon after `revoked` lists a certificate of `chain`, or an error if it does already.
+#[expect(clippy::disallowed_methods, reason = "TLS runs only on the real platform")]
 pub(in crate::real) fn guard(
     stream: impl Stream + 'static,
     chain: &[CertificateDer<'_>],

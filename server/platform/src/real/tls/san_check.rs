@@ -151,13 +151,13 @@ mod tests {
         let names: Vec<_> = names.iter().map(|&name| name.to_owned()).collect();
         let params = CertificateParams::new(names).unwrap();
         let certificate = params.self_signed(&KeyPair::generate().unwrap()).unwrap();
-        check(certificate.der(), from.parse().unwrap(), resolver).await
+        check(certificate.der(), false, from.parse().unwrap(), resolver).await
     }
 
     #[tokio::test]
-    async fn a_certificate_is_for_the_address_of_the_peer_or_for_none() {
+    async fn a_certificate_is_for_the_address_of_the_peer() {
         let cases: [(&[&str], bool); 13] = [
-            (&[], true),
+            (&[], false),
             (&["::1", "10.0.0.1"], true),
             (&["10.0.0.9"], false),
             (&["unknown.test", "alias.test"], true),
