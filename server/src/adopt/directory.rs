@@ -5,6 +5,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use mettle_core::node::membership::members_file;
@@ -145,7 +146,7 @@ fn guard(data_dir: &Path) -> io::Result<()> {
         // Fails unless the directory is empty.
         fs::remove_dir(&path)?;
     }
-    let mut file = File::create_new(&path)?;
+    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
     file.write_all(GUARD.as_bytes())?;
     file.sync_all()?;
     sync(data_dir)

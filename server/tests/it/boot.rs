@@ -138,6 +138,7 @@ async fn a_single_member_with_a_corrupt_value_fails_permanently() {
         // Use a copy: tasks of the previous run may still hold the directory lock.
         let copy = temp_dir(name);
         assert!(Command::new("cp").arg("-r").args([&dir, &copy]).status().unwrap().success());
+        let _ = std::fs::remove_file(copy.join("wal/birth"));
         dir = copy;
         let platform = real::platform(&dir).unwrap();
         let deadline = platform.clock.sleep(Duration::from_mins(1));

@@ -51,6 +51,15 @@ pub(crate) async fn serve(name: &str, client_fn: impl AsyncFnOnce(Channel)) {
 
 /// Like [`serve`], but `limit` adjusts the member's limits.
 async fn serve_within(name: &str, limit: fn(&mut Limits), client_fn: impl AsyncFnOnce(Channel)) {
+    serve_two(name, limit, async |channel, _| client_fn(channel).await).await;
+}
+
+/// Like [`serve_within`], with two connections.
+async fn serve_two(
+    name: &str,
+    limit: fn(&mut Limits),
+    client_fn: impl AsyncFnOnce(Channel, Channel),
+) {
     let mut config = config(free_addr(), free_addr());
     config.limits.watch.response_bytes = PIECE_BYTES;
     config.limits.answers_bytes = 8 * PIECE_BYTES;
@@ -63,7 +72,8 @@ async fn serve_within(name: &str, limit: fn(&mut Limits), client_fn: impl AsyncF
         let _ = stopped.await;
     }));
     let settings = Settings { stream_window_bytes: 65_535, ..Settings::client_api() };
-    let channel = Channel::new(net, clock.clone(), to, settings);
+    let [channel, other] =
+        [(); 2].map(|()| Channel::new(net.clone(), clock.clone(), to, settings.clone()));
     let mut client = KvClient::new(channel.clone());
     for number in 0..KEYS {
         let KeyValue { key, value, .. } = kv(number);
@@ -73,7 +83,7 @@ async fn serve_within(name: &str, limit: fn(&mut Limits), client_fn: impl AsyncF
             clock.sleep(Duration::from_millis(20)).await;
         }
     }
-    client_fn(channel).await;
+    client_fn(channel, other).await;
     stop.send(()).unwrap();
     member.await.unwrap().unwrap();
 }
@@ -138,22 +148,26 @@ async fn take_a_part(response: &mut Response<Body>) {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
-async fn large_responses_wait_until_others_have_been_read() {
-    serve("budget", async |channel| {
-        let mut client = KvClient::new(channel.clone());
-        // If either response were built in one piece, it alone would exhaust the budget.
-        let mut untaken =
-            vec![begin(channel.clone()).await.unwrap(), begin(channel).await.unwrap()];
-        let small = pb::RangeRequest { key: kv(0).key, ..Default::default() };
-        assert_eq!(client.range(small).await.unwrap().into_inner().kvs, [kv(0)]);
-        let (refused, ()) = tokio::join!(client.range(all()), take_a_part(&mut untaken[0]));
-        let refused = refused.unwrap_err();
-        assert_eq!(refused.code(), Code::ResourceExhausted);
-        assert_eq!(refused.message(), "etcdserver: too many requests");
-        untaken.pop();
-        let found = client.range(all()).await.unwrap().into_inner();
-        assert_eq!(found.kvs.len(), KEYS);
-    })
+async fn a_slow_reader_gives_way_to_a_read_that_waits() {
+    serve_two(
+        "budget",
+        |_| {},
+        async |slow, other| {
+            let mut client = KvClient::new(other);
+            // If either response were built in one piece, it alone would exhaust the budget.
+            let untaken = [begin(slow.clone()).await.unwrap(), begin(slow).await.unwrap()];
+            let small = pb::RangeRequest { key: kv(0).key, ..Default::default() };
+            assert_eq!(client.range(small).await.unwrap().into_inner().kvs, [kv(0)]);
+            let found = client.range(all()).await.unwrap().into_inner();
+            assert_eq!(found.kvs.len(), KEYS);
+            for response in untaken {
+                assert!(
+                    response.into_body().collect().await.is_err(),
+                    "the slow reader must be cut off"
+                );
+            }
+        },
+    )
     .await;
 }
 

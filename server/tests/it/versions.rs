@@ -235,7 +235,7 @@ async fn format_1_is_converted_by_snapshot_save_and_at_start_up() {
     let dir = unpacked("057aa02-one");
     let saved = mettled(&dir, &["snapshot", "save", "saved.db"]).output().unwrap();
     let printed = String::from_utf8_lossy(&saved.stdout);
-    assert_eq!(printed, "saved saved.db at revision 33\n", "{saved:?}");
+    assert!(printed.starts_with("saved saved.db at revision 33, term "), "{saved:?}");
 
     let dir = unpacked("057aa02-one");
     let client = free_addr();

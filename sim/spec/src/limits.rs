@@ -111,6 +111,7 @@ pub const LIMITS: &[(&str, Drawn)] = &[
     ("SCAN_BYTES_MAX", Threshold),
     ("APPLIED_BYTES_MAX", Threshold),
     ("EVENTS_BYTES_MAX", Threshold),
+    ("RESPONSE_BYTES_MAX", Never("the epilogue's `wide_requests` exceeds it")),
     ("JSON_INLINE_BYTES_MAX", Threshold),
     ("PILE_MAX", Never("clients exceed the default")),
     ("PILED_MAX", Never(BLOCKS)),

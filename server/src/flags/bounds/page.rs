@@ -130,7 +130,7 @@ fn constants_of_access() -> impl Iterator<Item = Row> {
     rows.into_iter().map(|(what, limit, beyond)| (what, limit, String::new(), beyond))
 }
 
-fn constants() -> [Row; 15] {
+fn constants() -> [Row; 9] {
     [
         (
             "bytes of client proposals awaiting a response",
@@ -181,6 +181,11 @@ fn constants() -> [Row; 15] {
             String::new(),
             "HashKV at that compaction's revision covers only the remaining data, as it does after a restart",
         ),
+    ]
+}
+
+fn memory_budgets() -> [Row; 6] {
+    [
         (
             "bytes of a response that is built in memory: any but that of a gRPC range in key order. Encoding takes as \
              much again",
@@ -264,7 +269,11 @@ fn constants_of_connections() -> [Row; 4] {
 fn the_page_has_every_bound() {
     let config = Flags::parse_from(["mettled"]).config().expect("defaults are valid");
     let own = BOUNDS.iter().map(with_own_flag);
-    let rows = with_flags_of_etcd(&config).into_iter().chain(own).chain(constants());
+    let rows = with_flags_of_etcd(&config)
+        .into_iter()
+        .chain(own)
+        .chain(constants())
+        .chain(memory_budgets());
     let mut page = HEAD.to_owned();
     for (what, default, flag, beyond) in
         rows.chain(constants_of_connections()).chain(constants_of_access())

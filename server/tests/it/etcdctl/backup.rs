@@ -63,9 +63,12 @@ fn migrates(from: Binary, to: Binary, size: usize, save: fn(&mut Cluster, &str))
     assert!(compacted.contains("required revision has been compacted"), "{compacted}");
     let time = after.etcdctl(&["lease", "timetolive", &lease, "--keys"], "");
     assert!(time.contains("TTL(3000s)") && time.contains("[k4]"), "{time}");
-    // Revisions continue from the snapshot's.
     let put = after.etcdctl(&["put", "k5", "new", "-w", "json"], "");
-    assert!(put.contains("\"revision\":25"), "{put}");
+    assert_eq!(
+        put.contains("\"revision\":25,"),
+        to == Binary::Etcd,
+        "only etcd reuses revisions: {put}"
+    );
 }
 
 #[test(needs(ETCDCTL))]

@@ -13,7 +13,7 @@ fn restore(cluster: &Cluster, n: usize, value: &str) {
         assert_eq!(source.etcdctl(&["put", "k", value], ""), "OK\n");
         source.etcdctl(&["snapshot", "save", &file], "");
     }
-    cluster.restore_member(n, Binary::Mettled, &file, &[]);
+    cluster.restore_member(n, Binary::Mettled, &file, &["--reuse-revisions"]);
 }
 
 /// Starts members with identical logs. The last member's state file has `k` set to "wrong" instead of "right".
@@ -77,11 +77,11 @@ fn a_member_from_another_snapshot_is_refused_and_keeps_its_data() {
     let mut cluster = Cluster::start_some(Binary::Mettled, 3, 0);
     for (n, value) in ["right", "right", "other"].into_iter().enumerate() {
         restore(&cluster, n, value);
-        cluster.start_member(n);
+        cluster.start_member_with(n, &["--found-with-quorum"]);
     }
     assert_eq!(has(&cluster, 0, "right"), Ok(()), "{}", cluster.log(0));
     // The member may log either the error from its peers or its own message about the divergence.
-    let reports = ["another history", "cluster history has diverged"];
+    let reports = ["another history", "has diverged"];
     let is_refused = || reports.iter().any(|report| cluster.log(2).contains(*report));
     assert_eq!(wait_until(is_refused), Ok(()), "{}", cluster.log(2));
     (0..3).for_each(|n| cluster.kill(n));

@@ -119,7 +119,9 @@ fn an_initial_member_recovers_from_members_that_joined_later() {
 
 #[test(needs(ETCDCTL))]
 fn a_member_that_comes_late_joins_the_cluster_it_was_declared_in() {
-    let mut cluster = Cluster::start_some(Binary::Mettled, 3, 2);
+    let mut cluster = Cluster::start_some(Binary::Mettled, 3, 0);
+    (0..2).for_each(|n| cluster.start_member_with(n, &["--found-with-quorum"]));
+    cluster.wait_until_serving();
     assert_eq!(cluster.etcdctl(&["put", "k", "early"], ""), "OK\n");
     cluster.start_member(2);
     cluster.wait_until_serving();

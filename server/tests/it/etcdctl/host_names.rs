@@ -83,7 +83,7 @@ impl Named {
             .arg(format!("--listen-peer-urls=https://{address}:{}", self.peers[n].port()))
             .arg(format!("--initial-advertise-peer-urls={}", self.url(n)))
             .args(["--peer-cert-file=member.pem", "--peer-key-file=member.key"])
-            .arg("--peer-trusted-ca-file=ca.pem")
+            .args(["--peer-trusted-ca-file=ca.pem", "--found-with-quorum"])
             .stderr(File::create(self.dir.join(format!("m{n}.log"))).unwrap())
             .spawn()
             .unwrap()

@@ -1,6 +1,6 @@
 //! Tests members that join while a voter is down, or that take over a peer URL from another member.
 
-use super::cluster::{Binary, Cluster};
+use super::cluster::{Binary, Cluster, wait_until};
 use super::copies::{QUICK, until};
 use super::members::{change, id};
 
@@ -23,16 +23,17 @@ fn start(cluster: &mut Cluster, n: usize) {
 }
 
 #[test(needs(ETCDCTL))]
-fn an_added_member_starts_while_a_voter_is_down() {
-    let mut cluster = Cluster::start_some(Binary::Mettled, 2, 0);
-    // With a short election timeout, a busy machine would look like a pause of the first member.
-    cluster.start_member_with(0, &QUICK[2..]);
-    start(&mut cluster, 1);
+fn an_added_member_waits_while_one_of_two_voters_is_down() {
+    let mut cluster = started(2);
     let (new, _) = cluster.declare_another();
     add(&cluster, new);
     until(&cluster, 0, "member list", &cluster.peer_url(new));
     cluster.kill(1);
-    start(&mut cluster, new);
+    cluster.start_member_with(new, &QUICK);
+    wait_until(|| cluster.log(new).contains("cannot rule out that this member has run before"))
+        .unwrap();
+    cluster.start_member_with(1, &QUICK);
+    until(&cluster, new, "put k v", "OK");
 }
 
 #[test(needs(ETCDCTL), slow)]

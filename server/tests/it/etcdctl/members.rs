@@ -118,8 +118,9 @@ fn members_change_once_they_have_been_connected_for_five_seconds() {
 fn without_the_strict_check_a_change_goes_through_that_costs_the_quorum() {
     for binary in [Binary::Mettled, Binary::Etcd] {
         let mut cluster = Cluster::start_some(binary, 3, 0);
-        cluster.start_member(0);
-        cluster.start_member_with(1, &["--strict-reconfig-check=false"]);
+        let quorum: &[_] = if binary == Binary::Etcd { &[] } else { &["--found-with-quorum"] };
+        cluster.start_member_with(0, quorum);
+        cluster.start_member_with(1, &[quorum, &["--strict-reconfig-check=false"]].concat());
         cluster.wait_until_serving();
         let urls = format!("peer-urls={}", cluster.declare_another().1);
         let add = |via: usize| {

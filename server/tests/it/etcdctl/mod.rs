@@ -36,6 +36,7 @@ mod quota;
 mod recovery;
 mod request_size;
 mod roles;
+mod safe_defaults;
 mod salvage;
 mod script;
 mod services;

@@ -47,7 +47,7 @@ fn a_member_that_waits_for_its_peers_is_live_but_not_ready() {
         .expect("the member must wait for its peers");
     let is = |path: &str, code: &str| get(probes, path).starts_with(&format!("HTTP/1.1 {code}"));
     assert!(is("/livez", "200") && is("/readyz", "503") && is("/health", "503"));
-    cluster.start_member(1);
+    (1..3).for_each(|n| cluster.start_member(n));
     for path in ["/readyz", "/health", "/livez", "/metrics"] {
         wait_until(|| is(path, "200")).expect(path);
     }

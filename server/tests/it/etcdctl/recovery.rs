@@ -112,7 +112,9 @@ fn a_sole_voter_stops_if_its_learner_is_ahead() {
     cluster.kill(0);
     cluster.kill(learner);
     cluster.wipe(0);
-    std::fs::rename(copy, dir).unwrap();
+    std::fs::rename(copy, &dir).unwrap();
+    // As after a rollback of the whole volume, the member cannot notice the copy.
+    let _ = std::fs::remove_file(dir.join("wal/birth"));
     // The learner returns only after the old copy has won an election.
     cluster.start_member(0);
     until(&cluster, 0, "get k", "old");

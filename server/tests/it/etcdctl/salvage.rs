@@ -42,14 +42,15 @@ fn salvage(cluster: &Cluster) -> String {
     let (before, file) = (contents(), cluster.path("out.db"));
     let output =
         mettled(&["snapshot", "save", "--salvage", &file, "--data-dir", &cluster.path("m1")]);
-    assert!(output.starts_with(&format!("saved {file} at revision 5\n")), "{output}");
+    assert!(output.starts_with(&format!("saved {file} at revision 5,")), "{output}");
     assert!(contents().eq(&before), "salvage changed the directory");
     output
 }
 
 /// Restores the salvaged file, checks its revision, and returns all keys and values.
 fn restored(cluster: &Cluster) -> String {
-    let restored = Cluster::restore(Binary::Mettled, 1, &cluster.path("out.db"));
+    let (binary, file) = (Binary::Mettled, cluster.path("out.db"));
+    let restored = Cluster::restored_by(binary, binary, 1, &file, &["--reuse-revisions"]);
     let header = restored.etcdctl(&["get", "a", "-w", "json"], "");
     assert!(header.contains("\"revision\":5"), "{header}");
     restored.etcdctl(&["get", "", "--prefix"], "").replace('\n', " ")

@@ -207,6 +207,7 @@ fn a_member_directory_beside_our_data_is_refused() {
     let file = cluster.path("backup.db");
     cluster.etcdctl(&["snapshot", "save", &file], "");
     cluster.kill(0);
+    fs::remove_file(cluster.path("m1/member")).unwrap();
     fs::create_dir_all(cluster.path("m1/member/snap")).unwrap();
     cluster.start_member(0);
     let output = cluster.wait_for_exit(0);

@@ -218,6 +218,9 @@ fn every_message_has_a_sample() {
 
 /// The message fragments that appear in no golden file, each with the reason.
 const UNREACHED: &[(&str, &str)] = &[
+    // Only the simulator knows that a server catches up before it serves.
+    ("another connection", "library only"),
+    ("member, even across a restart", "library only"),
     // Only a caller of the library can build such a record. The readers parse each response by its request type, and
     // have their own error for a return before the call.
     ("the response type does not match the request type", "library only"),

@@ -81,9 +81,9 @@ fn segments_of_a_later_version_are_refused_by_name() {
     let (disk, limits) = (Disk::default(), StoreLimits::default());
     drop(Store::open(disk.file(), IDENTITY, limits).unwrap());
     // A superblock has a version, a commit number, and the manifest's offset, length and checksum.
-    let sealed = record::seal(b"mettle-s", &(2u32, 99u64, 8192u64, 10u32, 0u32));
+    let sealed = record::seal(b"mettle-s", &(3u32, 99u64, 8192u64, 10u32, 0u32));
     let mark = [&b"mettle-s"[..], &[sealed.len() as u8], &sealed[..]].concat();
     disk.file().write(0, &mark).unwrap();
     let error = Store::open(disk.file(), IDENTITY, limits).unwrap_err();
-    assert!(matches!(error, StoreError::Format { expected: 1, found: 2 }), "{error}");
+    assert!(matches!(error, StoreError::Format { expected: 2, found: 3 }), "{error}");
 }

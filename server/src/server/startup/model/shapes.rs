@@ -6,6 +6,7 @@ use super::disk::{Disk, Forgetting, Wal, bits};
 use super::incidents::Incident;
 use super::log::{Keyed, identity};
 use super::process::INCARNATIONS;
+use super::rules::Rule;
 use super::{Action, Budget, MACHINES, Run, World};
 use crate::server::startup::{Phase, Record, StateFault};
 
@@ -50,7 +51,8 @@ impl Cluster {
             Shape::Three => (3, "m1, m2 and m3 serve, with write 1"),
             Shape::Grown => (1, "m1 has added m2 and m3, and they serve, with write 1"),
         };
-        let mut run = Run::default();
+        // The first two members found the cluster, so that m2 leads it.
+        let mut run = Run { broken: Some(Rule::AllFoundersAnswer), ..Run::default() };
         for (own, url) in run.world.machines.iter_mut().zip(1..) {
             (own.options.url, own.incarnation) = (url, INCARNATIONS * u64::from(url));
             own.options.listed = (1..=founders).filter(|_| url <= founders).collect();

@@ -273,14 +273,30 @@ fn without_all_founders_an_empty_majority_founds_the_cluster_again() {
         (Shape::Three, &[(0, Suffer(Wipe)), (1, Suffer(Wipe)), (2, Suffer(Stop))]),
         (&[], budget(0, 0, 0)),
         Promise::LeadersHaveAllWrites,
-        expect![[""]],
+        expect![[r"
+            1. m1, m2 and m3 serve, with write 1. m1 is wiped. m2 is wiped. m3 is stopped.
+            2. m2 starts.
+            3. m1 starts. m1 takes part in Raft.
+            4. m2 asks again. m2 takes part in Raft.
+            5. m1 is elected. m1 lacks write 1. This violates LeadersHaveAllWrites.
+        "]],
     );
 }
 
 #[test]
 fn without_the_birth_stamp_a_copied_directory_loses_a_write() {
     let (rule, cluster) = (Rule::CopiesAreOld, Cluster::new(Shape::Sole));
-    breaking(rule, cluster, &[FileCopy], Promise::LeadersHaveAllWrites, expect![[""]]);
+    breaking(
+        rule,
+        cluster,
+        &[FileCopy],
+        Promise::LeadersHaveAllWrites,
+        expect![[r"
+        1. m1 serves alone, with write 1.
+        2. m1 gets an old copy of its directory.
+        3. m1 starts. m1 takes part in Raft. m1 is elected. m1 lacks write 1. This violates LeadersHaveAllWrites.
+    "]],
+    );
 }
 
 /// m2 has learnt of its wipe. Then m1 is restored alone, and adds m2 without emptying its directory.

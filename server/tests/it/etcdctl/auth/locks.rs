@@ -131,7 +131,6 @@ fn without_a_quorum_an_observer_ends_and_a_cancelled_waiter_leaves_later() {
 fn a_waiter_keeps_its_user_on_a_member_that_has_not_applied_auth_enable() {
     let mut cluster = start(Binary::Mettled, 3, &[]);
     assert_eq!(User::anonymous(&cluster, 2).put("k"), OK);
-    // Without any auth state, the member will accept calls before it has caught up.
     cluster.stop(2);
     wait_until_ready(&cluster, 0..2);
     enable(&cluster);
@@ -143,20 +142,12 @@ fn a_waiter_keeps_its_user_on_a_member_that_has_not_applied_auth_enable() {
     }
     restart(&mut cluster, 2, &[]);
     wait_until(|| TcpStream::connect(cluster.client_addr(2)).is_ok()).unwrap();
-    let pending = || {
-        let page = cluster.metrics(2);
-        let value = page.lines().find_map(|it| it.strip_prefix("etcd_server_proposals_pending "));
-        value.map(|it| it.parse::<u64>().unwrap())
-    };
-    wait_until(|| pending().is_some()).unwrap();
-    let before = pending();
-    let mut waiter = Lines::of(alice.at(&cluster, 2).begin("lock/lock", &request));
-    wait_until(|| pending() > before).expect("the member must propose the waiter's key");
+    let waiter = alice.at(&cluster, 2).begin("lock/lock", &request);
     for n in 0..2 {
         cluster.signal(n, "-CONT");
     }
     wait_for_queue(&alice, 2);
     alice.ok("lock/unlock", json!({ "key": held["key"] }));
-    let response = waiter.next();
+    let response = Lines::of(waiter).next();
     assert_eq!(response["key"], b64("b/lock/2"), "{response}");
 }

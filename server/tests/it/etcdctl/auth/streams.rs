@@ -21,7 +21,7 @@ fn a_watcher_outlives_its_token_but_not_its_permission() {
     let requests = format!("{}{}", create("b"), create("r"));
     let mut stream = Lines::of(send(root.to, "/v3/watch", &token, &requests));
     assert!(stream.next()["created"] == true && stream.next()["created"] == true);
-    root.ok("auth/user/changepw", json!({ "name": "alice", "password": "another" }));
+    root.ok("auth/role/add", json!({ "name": "unrelated" }));
     assert_eq!(root.put("r"), OK);
     assert_eq!(stream.next()["events"][0]["kv"]["key"], b64("r"));
 
@@ -52,4 +52,16 @@ fn observers_and_waiters_end_with_their_user() {
         assert!(ended.to_string().contains(DENIED), "{ended}");
     }
     wait_for_queue(&root, 1);
+}
+
+#[test]
+fn a_watcher_ends_with_the_password_of_its_user() {
+    let cluster = start(Binary::Mettled, 1, &[]);
+    let root = enable(&cluster);
+    let mut stream = Lines::of(User::log_in(&cluster, 0, "alice").begin("watch", &create("r")));
+    assert_eq!(stream.next()["created"], true);
+    root.ok("auth/user/changepw", json!({ "name": "alice", "password": "another" }));
+    assert_eq!(root.put("r"), OK);
+    let ended = stream.next().to_string();
+    assert!(ended.contains("the password was changed"), "{ended}");
 }
