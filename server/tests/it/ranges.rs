@@ -15,8 +15,8 @@ use mettle_server::server;
 use mettle_server::transport::{Channel, Settings};
 use prost::Message;
 use tokio::sync::oneshot;
+use tonic::Status;
 use tonic::body::Body;
-use tonic::{Code, Status};
 use tower_service::Service as _;
 
 use super::boot::{config, temp_dir};
@@ -134,16 +134,6 @@ async fn begin_call(
         .header("content-type", "application/grpc");
     let request = request.body(Body::new(Full::new(message.freeze()))).unwrap();
     channel.call(request).await
-}
-
-/// Reads a third of a response halfway through the send timeout, so that the connection outlives a request timeout.
-#[expect(clippy::disallowed_methods, reason = "a real member needs the real clock")]
-async fn take_a_part(response: &mut Response<Body>) {
-    tokio::time::sleep(Duration::from_millis(2500)).await;
-    let mut taken = 0;
-    while taken < KEYS * VALUE_BYTES / 3 {
-        taken += response.body_mut().frame().await.unwrap().unwrap().into_data().unwrap().len();
-    }
 }
 
 #[test]

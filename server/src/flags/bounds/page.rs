@@ -130,7 +130,7 @@ fn constants_of_access() -> impl Iterator<Item = Row> {
     rows.into_iter().map(|(what, limit, beyond)| (what, limit, String::new(), beyond))
 }
 
-fn constants() -> [Row; 9] {
+fn constants() -> [Row; 8] {
     [
         (
             "bytes of client proposals awaiting a response",
@@ -184,7 +184,7 @@ fn constants() -> [Row; 9] {
     ]
 }
 
-fn memory_budgets() -> [Row; 6] {
+fn memory_budgets() -> [Row; 7] {
     [
         (
             "bytes of a response that is built in memory: any but that of a gRPC range in key order. Encoding takes as \

@@ -115,6 +115,18 @@ fn a_restarted_member_serves_nothing_until_it_has_confirmed_its_policy() {
 }
 
 #[test]
+fn a_member_without_a_leader_stops_trusting_its_policy() {
+    let mut cluster = start(Binary::Mettled, 2, &[]);
+    let root = enable(&cluster);
+    let read = json!({ "key": b64("r"), "serializable": true }).to_string();
+    let headers = format!("Grpc-Timeout: 200m\r\nAuthorization: {}\r\n", root.token);
+    let is_served = || receive(send(root.to, "/v3/kv/range", &headers, &read)).0.contains(" 200 ");
+    wait_until(is_served).unwrap();
+    cluster.kill(1);
+    wait_until(|| !is_served()).expect("the policy may have changed meanwhile");
+}
+
+#[test]
 fn a_new_member_serves_nothing_before_it_has_caught_up() {
     let mut cluster = start(Binary::Mettled, 1, &[]);
     assert_eq!(User::anonymous(&cluster, 0).put("k"), OK);

@@ -78,6 +78,19 @@ fn a_jwt_ages_with_the_policy_and_expires() {
     assert_eq!(root.ok("lease/timetolive", json!({ "ID": 1 }))["TTL"], "-1");
 }
 
+#[test]
+fn a_jwt_ends_with_the_password_of_its_user() {
+    let mut cluster = Cluster::start_some(Binary::Mettled, 1, 0);
+    std::fs::write(cluster.path("secret"), "a shared secret").unwrap();
+    let flag = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", cluster.path("secret"));
+    restart(&mut cluster, 0, &[&flag]);
+    wait_until_ready(&cluster, [0]);
+    let root = enable(&cluster);
+    root.ok("auth/user/changepw", json!({ "name": "root", "password": "another" }));
+    let back = root.result("auth/user/changepw", json!({ "name": "root", "password": PASSWORD }));
+    assert_eq!(back, INVALID);
+}
+
 /// CVE-2021-28235, etcd#20941 and etcd#11943: passwords and tokens reached the log and the WAL.
 #[test]
 fn passwords_and_tokens_reach_no_file_metric_or_error() {
