@@ -91,7 +91,7 @@ const RUN_AND_REPLAY: &[Line] = &[
         expected: &[That("it is one line", |out| out.lines().count() == 1), Stdout("PASS")],
     },
     Line {
-        words: "run smoke/basic-1 --seed 1 --verbose",
+        words: "run smoke/basic-1 --seed 2 --verbose",
         code: 0,
         expected: &[Stderr(" m1  log   "), Stdout("not checked in the history: ")],
     },

@@ -22,6 +22,8 @@ pub(super) struct RevisionTracker {
     reported_compaction: i64,
     /// Number of requests that may have created a revision.
     writes: i64,
+    /// The revision at which the epoch opened, if a restore or a force has skipped ahead to it.
+    skipped: i64,
     /// Revisions in which a watcher saw a delete event.
     deletions: BTreeSet<i64>,
 }
@@ -29,7 +31,9 @@ pub(super) struct RevisionTracker {
 impl RevisionTracker {
     #[cfg(madsim)]
     pub(super) fn restart(&mut self, revision: i64) {
-        *self = Self { revision, compacted: revision, writes: self.writes, ..Self::default() };
+        let (writes, skipped) =
+            (self.writes, if revision > self.writes + 1 { revision } else { 0 });
+        *self = Self { revision, compacted: revision, writes, skipped, ..Self::default() };
     }
 
     /// Updates the state for a request that is about to be sent.
@@ -111,9 +115,10 @@ impl Recorder {
         self.state().revisions.revision
     }
 
-    /// Returns the number of requests so far that may have created a revision.
+    /// Returns the number of requests so far that may have created a revision, plus the skipped revisions.
     pub fn writes(&self) -> i64 {
-        self.state().revisions.writes
+        let revisions = &self.state().revisions;
+        revisions.writes + revisions.skipped
     }
 
     /// Returns the highest revision that may have been compacted.

@@ -63,8 +63,9 @@ impl Attempt<'_> {
     ) -> Result<(), String> {
         for (at, member) in members.iter().zip(members.iter().rev()) {
             loop {
-                let url =
-                    mettle_world::host::client_url(*member, self.run.cluster.boot_number(*member));
+                let alternates = self.run.capabilities().takes_plan_settings;
+                let boot = if alternates { self.run.cluster.boot_number(*member) } else { 1 };
+                let url = mettle_world::host::client_url(*member, boot);
                 let listed = match client.member_list(*at, true, self.call_ns()).await {
                     Ok(list) if list.members.iter().any(|it| it.client_urls == [&url[..]]) => break,
                     Ok(list) => list.members.show(),

@@ -44,7 +44,8 @@ pub(super) fn proxy(chosen: &Programs, spec: &RunSpec, root_password: Option<Str
 }
 
 pub(super) fn member(chosen: &Programs, program: &Path, boot: &Boot) -> io::Result<Command> {
-    let mut args = boot.flags.args(boot.member, boot.number);
+    // etcd rejects the other form of the client URL.
+    let mut args = boot.flags.args(boot.member, 1);
     for arg in args.iter_mut().filter(|it| !it.contains("-client-urls")) {
         *arg = with_tls(arg, chosen.has_peer_tls());
     }
