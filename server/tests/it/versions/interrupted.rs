@@ -165,7 +165,14 @@ async fn a_sole_member_that_has_set_its_data_aside_joins() {
     let aside = fixture.dir.join("m3/set-aside/1");
     let before = copies_of_own_write(&aside);
     assert!(before > 0, "invalid fixture");
-    fixture.recovers(&[3], &[]).await;
+    let [first, _] = [1, 2].map(|n| fixture.start(n, &[1, 2, 3], &[]));
+    fixture.serves(&first).await;
+    // Its flags name no peer, so it must keep the client URL that it had in the fixture.
+    let listed = ClusterClient::new(first).member_list(MemberListRequest::default()).await;
+    let own = listed.unwrap().into_inner().members.into_iter().find(|it| it.name == "m3").unwrap();
+    let member = fixture.start(3, &[3], &["--advertise-client-urls", &own.client_urls[0]]);
+    fixture.serves(&member).await;
+    has_the_history_and_takes_writes(&member).await;
     assert_eq!(copies_of_own_write(&aside), before);
 }
 

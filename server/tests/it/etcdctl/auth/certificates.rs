@@ -94,7 +94,7 @@ fn peers_may_share_one_self_signed_certificate_but_only_the_trusted_one() {
         let flags = format!(
             "--name m{n} --listen-client-urls http://{} --listen-peer-urls {peer} --initial-advertise-peer-urls {peer} \
              --initial-cluster m0={},m1={},m2={} --peer-cert-file {name}.pem --peer-key-file {name}.key \
-             --peer-trusted-ca-file shared.pem --peer-client-cert-auth --log-outputs m{n}.log",
+             --peer-trusted-ca-file shared.pem --peer-client-cert-auth --log-outputs m{n}.log --found-with-quorum",
             cluster.client_addr(n),
             peers[0],
             peers[1],
