@@ -16,11 +16,12 @@ use mettle_core::node::{Fatal, membership::members_file};
 use mettle_core::wal;
 
 use crate::etcd_file::{Reader, SkippedChecks};
+use crate::etcd_guard::MEMBER;
 use crate::flags::Flags;
 use crate::server;
-use crate::snapshot_command::{Disk, MEMBER, Target};
+use crate::snapshot_command::{Disk, Target};
 use directory::TAKEN;
-pub use directory::{keep_etcd_out, prepare};
+pub use directory::prepare;
 
 /// Converts etcd's data in the data directory, and returns a summary for the log. Call [`prepare`] first.
 ///

@@ -16,6 +16,8 @@ pub mod bolt;
 #[cfg(not(madsim))]
 pub mod discovery;
 pub mod etcd_file;
+#[cfg(not(madsim))]
+pub mod etcd_guard;
 #[cfg(test)]
 mod fixtures;
 pub mod flags;

@@ -133,7 +133,7 @@ mod real {
         for (addr, url) in flags.sockets() {
             platform.net.named(addr, url);
         }
-        adopt::keep_etcd_out(&data_dir);
+        mettle_server::etcd_guard::keep_etcd_out(&data_dir);
         // Hold the data directory lock until the state file is closed.
         let _lock = platform.disk.clone();
         let version = env!("CARGO_PKG_VERSION");

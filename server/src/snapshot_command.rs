@@ -17,6 +17,7 @@ use tokio::sync::mpsc;
 
 use crate::bolt::{ReadError, Source};
 use crate::etcd_file::{Reader, SkippedChecks, Summary};
+use crate::etcd_guard::{MEMBER, keep_etcd_out};
 use crate::flags::{self, ParsedFlags, StartError};
 use crate::{server, wal_dir};
 use arguments::Arguments;
@@ -46,9 +47,6 @@ without history, as with etcdutl. --drop-auth omits the users and roles, which d
 const SAME_IDS: &str = "\
 Clusters with the same URLs and token get the same ids. If a member of the old cluster might start again, \
 restore all members with a new --initial-cluster-token.";
-
-/// The subdirectory in which etcd keeps its data.
-pub(crate) const MEMBER: &str = "member";
 
 /// Exists in the data directory while a takeover from etcd is incomplete.
 pub(crate) const TAKEOVER_MARKER: &str = "takeover.incomplete";
@@ -110,7 +108,7 @@ pub fn run(
             }
             let said = restore(reader, &flags, *bump_revision > 0)
                 .map_err(|error| format!("{path}: {error}"))?;
-            crate::adopt::keep_etcd_out(&data_dir);
+            keep_etcd_out(&data_dir);
             Ok(format!("{said}\n{SAME_IDS}"))
         }
         _ => Err(USAGE.to_owned()),

@@ -4,33 +4,19 @@
 //! and removes the marker. The rename is the commit point: an attempt that was interrupted before it starts over.
 
 use std::fs::{self, File};
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::{Path, PathBuf};
 
 use mettle_core::node::membership::members_file;
 use mettle_core::node::storage::snapshot::STATE_FILE;
 use mettle_core::wal;
 
+use crate::etcd_guard::{MEMBER, guard};
 use crate::flags::Flags;
-use crate::snapshot_command::{MEMBER, TAKEOVER_MARKER, has_entries, has_segments};
+use crate::snapshot_command::{TAKEOVER_MARKER, has_entries, has_segments};
 
 /// The name of etcd's directory after a takeover.
 pub(super) const TAKEN: &str = "member.etcd";
-
-/// The contents of the guard file, which stands in the place of etcd's `member/` directory so that etcd cannot start.
-const GUARD: &str = "\
-This data directory belongs to mettled.
-This file makes etcd fail to start here. Without it, etcd would serve an empty store.
-
-To go back to etcd with the current data, stop mettled, run
-  mettled snapshot save FILE --data-dir DIR
-and restore FILE into a new directory with `etcdutl snapshot restore`.
-
-If mettled took the directory over from etcd, etcd's files are in member.etcd/. To go back to them, without any later
-write, stop mettled and run in this directory
-  rm member && mv member.etcd member
-";
 
 /// Checks the data directory for etcd's files at start-up, and finishes a takeover interrupted after its commit.
 /// Returns whether [`adopt`](super::adopt) has to run.
@@ -76,14 +62,6 @@ pub fn prepare(flags: &Flags) -> Result<bool, String> {
         ));
     }
     Ok(false)
-}
-
-/// Keeps etcd from starting in a data directory of this server.
-pub fn keep_etcd_out(data_dir: &Path) {
-    // A full disk must not keep the member from starting.
-    if let Err(error) = guard(data_dir) {
-        tracing::warn!(%error, "cannot create the file that keeps etcd from starting in the data directory");
-    }
 }
 
 /// Returns this server's WAL directory.
@@ -136,46 +114,6 @@ pub(super) fn remove_marker(data_dir: &Path) -> io::Result<()> {
     sync(data_dir)
 }
 
-/// Creates a regular file where etcd expects its `member/` directory, so that etcd cannot start.
-fn guard(data_dir: &Path) -> io::Result<()> {
-    let path = data_dir.join(MEMBER);
-    if path.is_file() {
-        return Ok(());
-    }
-    if path.is_dir() {
-        // Fails unless the directory is empty.
-        fs::remove_dir(&path)?;
-    }
-    let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
-    file.write_all(GUARD.as_bytes())?;
-    file.sync_all()?;
-    sync(data_dir)
-}
-
 fn sync(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_guard_file_is_created_unless_it_would_replace_data() {
-        let dir = std::env::temp_dir().join(format!("mettle-guard-{}", std::process::id()));
-        // Each case: an existing directory and file, and the contents of `member` afterwards.
-        for (directory, file, expected) in [
-            ("other", "other/db", Some(GUARD)),
-            ("member", "other", Some(GUARD)),
-            ("other", "member", Some("kept")),
-            ("member", "member/db", None),
-        ] {
-            fs::create_dir_all(dir.join(directory)).unwrap();
-            fs::write(dir.join(file), "kept").unwrap();
-            assert_eq!(guard(&dir).is_ok(), expected.is_some(), "{file}");
-            assert_eq!(fs::read_to_string(dir.join(MEMBER)).ok().as_deref(), expected, "{file}");
-            assert_eq!(fs::read_to_string(dir.join(file)).unwrap(), "kept");
-            fs::remove_dir_all(&dir).unwrap();
-        }
-    }
 }

@@ -8,9 +8,10 @@ use mettle_core::config::peer_addr;
 
 use super::directory::{etcd_segments, wal_dir, with_extension};
 use crate::etcd_file::{History, LastState, Member, Pending, Reader};
+use crate::etcd_guard::MEMBER;
 use crate::flags::Flags;
 use crate::server::Origin;
-use crate::snapshot_command::{Disk, MEMBER};
+use crate::snapshot_command::Disk;
 
 /// Reads the WAL and snapshot files that belong to `database`. Error texts are printed after "the etcd that owns
 /// member/".
