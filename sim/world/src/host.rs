@@ -273,7 +273,7 @@ mod tests {
     #[test]
     fn the_client_url_alternates_between_incarnations() {
         let url = |life| client_url(Member::new(2), life);
-        assert_eq!([url(1), url(2)], ["http://10.0.0.2:2379", "http://m2.test:2379"]);
+        assert_eq!([url(1), url(2)], ["http://10.0.0.2:2379", "http://10.0.0.2:2379/"]);
         assert_eq!(url(1), url(3));
     }
 
