@@ -72,14 +72,8 @@ impl Maintainer {
                 self.markers.state().exposures.pop();
             }
         }
-        let witness = witnesses.iter().find(|(peer, _)| self.could_talk(member, *peer, started_ns));
-        if let Some((peer, marker)) = witness.filter(|_| is_certain) {
-            let reason = format!(
-                "{member} applied --force-new-cluster beside {peer}, which was running and reachable, and held the \
-                 acknowledged write of {} that {member} lacks",
-                key(*marker)
-            );
-            self.run.verify(checks::MUST_REFUSE, !is_served || size != 1, reason);
+        if is_certain {
+            self.check_force_was_allowed(member, &witnesses, started_ns, is_served && size == 1);
         }
         if is_certain && is_served && size > 0 {
             let reason = format!("{member} lists {size} members after --force-new-cluster");
@@ -96,6 +90,24 @@ impl Maintainer {
         // This affects only the next start. The running process keeps its arguments.
         self.operator.set_force(member, keep_flag);
         is_served
+    }
+
+    /// Fails a force that has applied, although one of the `witnesses` could have told `member` of a later write.
+    fn check_force_was_allowed(
+        &self,
+        member: Member,
+        witnesses: &[(Member, u32)],
+        since_ns: u64,
+        has_applied: bool,
+    ) {
+        let witness = witnesses.iter().find(|(peer, _)| self.could_talk(member, *peer, since_ns));
+        let Some((peer, marker)) = witness else { return };
+        let reason = format!(
+            "{member} applied --force-new-cluster beside {peer}, which was running and reachable, and held the \
+             acknowledged write of {} that {member} lacks",
+            key(*marker)
+        );
+        self.run.verify(checks::MUST_REFUSE, !has_applied, reason);
     }
 
     /// Returns the running members of the same history that hold an acknowledged marker which `member` lacks.
