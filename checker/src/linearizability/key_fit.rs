@@ -64,7 +64,11 @@ impl KeyTimeline<'_> {
         let next = self.next(hole);
         let gone = self.absent_after(hole);
         if let Some(gone) = gone.filter(|gone| next.is_none_or(|next| *gone < next.written)) {
-            return self.deleted_within(hole, gone, in_time);
+            let fit = self.deleted_within(hole, gone, in_time);
+            // The key may also be known to exist before it is deleted.
+            let there = self.there[self.there.partition_point(|at| *at < hole)..].first();
+            let there = there.filter(|at| **at < gone && now.is_none() && fit != Fit::Never);
+            return there.map_or(fit, |at| Fit::Needed(*at));
         }
         let Some(next) = next else { return Fit::Free };
         if !counted {

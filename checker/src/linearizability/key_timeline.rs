@@ -25,7 +25,7 @@ pub(crate) struct KeyTimeline<'a> {
     pub(super) there: Vec<i64>,
     /// Revisions of acknowledged puts.
     pub(super) puts: Vec<i64>,
-    /// Revisions of acknowledged requests that could have deleted the key.
+    /// Revisions of acknowledged requests that could have deleted the key, and of observed deletions.
     pub(super) deletes: Vec<i64>,
     /// Indeterminate writes that could delete the key, in call order.
     pub(super) deleters: Vec<u32>,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::follow_support::ambiguity::Writer;
 use super::indeterminate::IndeterminateWrites;
 use super::ops::Ops;
-use super::order::serializable_reads_guide;
+use super::order::needs_guide;
 use super::replay::{Ending, Input, Placement, Replay};
 use super::response_evidence::{EvidenceSource, ResponseEvidence};
 use super::watch_evidence::WatchEvidence;
@@ -51,7 +51,7 @@ pub(super) fn check(
         let answers = ResponseEvidence::new(ops, indeterminate, EvidenceSource::Linearizable);
         let watch_evidence = is_watched.then_some(&watched);
         let input = Input { ops, indeterminate, answer_evidence: &answers, watch_evidence };
-        let guide = serializable_reads_guide(input)
+        let guide = needs_guide(input)
             .then(|| ResponseEvidence::new(ops, indeterminate, EvidenceSource::All));
         let input = Input { answer_evidence: guide.as_ref().unwrap_or(&answers), ..input };
         let replay = Replay::new(input, store, Budget { steps, ..budget });

@@ -83,6 +83,32 @@ pub(super) fn each_of<'a>(
     }
 }
 
+/// Calls `with` for every version and deletion of a key in a watch event.
+pub(super) fn each_event<'a>(ops: &Ops<'a>, mut with: impl FnMut(Source, Observation<'a>)) {
+    for (place, record) in (0..).zip(ops.records) {
+        let Some(Response::Watch(response)) = &record.response else { continue };
+        let revisions = response.events.chunk_by(|a, b| a.kv.mod_revision == b.kv.mod_revision);
+        for (event, is_all_deletes) in revisions.flat_map(|events| {
+            let is_all_deletes = events.iter().all(|it| it.kind == EventType::Delete);
+            events.iter().map(move |event| (event, is_all_deletes))
+        }) {
+            let revision = event.kv.mod_revision;
+            // A transaction that also puts may have recreated the key.
+            if is_all_deletes {
+                let source = Source { place, revision, mutator: false };
+                with(source, Observation::Deleted { key: &event.kv.key });
+            }
+            let put = (event.kind == EventType::Put).then_some((&event.kv, revision));
+            let previous = event.prev_kv.as_ref().map(|kv| (kv, revision.saturating_sub(1)));
+            // Some histories record no version for events.
+            for (kv, at) in put.into_iter().chain(previous).filter(|(kv, _)| kv.version > 0) {
+                let source = Source { place, revision: at, mutator: false };
+                with(source, Observation::There { kv, keys_only: false, at });
+            }
+        }
+    }
+}
+
 struct Walk<With> {
     with: With,
     source: Source,

@@ -169,7 +169,7 @@ fn replayed(
     let (mut with, mut store, mut spent) = (FullReplayFailure::OutOfReach, store, 0);
     if watch_evidence.top <= ops.top + indeterminate.len() as i64 {
         let all = Input { watch_evidence: Some(&watch_evidence), ..answers };
-        if serializable_reads_guide(all) {
+        if needs_guide(all) {
             let led = ResponseEvidence::new(ops, indeterminate, EvidenceSource::All);
             let replay = Replay::new(Input { answer_evidence: &led, ..all }, store, budget);
             (spent, store) = match replay.run() {
@@ -202,12 +202,12 @@ fn replayed(
     ordered
 }
 
-/// Returns whether serializable reads should guide the search, because one of them is the only evidence
-/// for an unclaimed revision. Otherwise the search would notice a wrong choice only on reaching that
-/// read, possibly hundreds of choices later.
+/// Returns whether serializable reads and watch events should guide the search, because they constrain an
+/// unclaimed revision that nothing describes. Otherwise the search would notice a wrong choice only on
+/// reaching that read or event, possibly hundreds of choices later.
 ///
 /// Always false in follow mode, which must find every write that could have produced a revision.
-pub(super) fn serializable_reads_guide(input: Input<'_, '_>) -> bool {
+pub(super) fn needs_guide(input: Input<'_, '_>) -> bool {
     let Input { ops, answer_evidence, watch_evidence, .. } = input;
     let is_unseen = |hole: i64| {
         answer_evidence.at_hole(hole).is_empty()
@@ -216,6 +216,11 @@ pub(super) fn serializable_reads_guide(input: Input<'_, '_>) -> bool {
     let unseen: Vec<i64> = ops.holes().filter(|hole| is_unseen(*hole)).collect();
     if ops.goes_on || unseen.is_empty() {
         return false;
+    }
+    // A later event reserves its write, and its version counts the puts before it.
+    let is_watched = |hole| watch_evidence.is_some_and(|it| !it.at(hole).is_empty());
+    if ops.holes().any(|hole| hole > unseen[0] && is_watched(hole)) {
+        return true;
     }
     // A complete range response reveals which keys were deleted, and thus which lease expired.
     let listings = omissions::listings(ops, observations::locals(ops));

@@ -1,7 +1,7 @@
 //! Collects what linearizable responses reveal about the keys that indeterminate writes could have
 //! changed. Every valid order must agree with this evidence.
 //!
-//! Serializable reads can be included too. They may be wrong, so they only guide the search: a search
+//! Serializable reads and watch events can be included too. They may be wrong, so they only guide the search: a search
 //! that fails with them proves nothing.
 
 use std::cell::OnceCell;
@@ -40,7 +40,7 @@ pub(crate) struct ResponseEvidence<'a, 'b> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum EvidenceSource {
     Linearizable,
-    /// Serializable reads as well as linearizable responses.
+    /// Serializable reads and watch events, as well as linearizable responses.
     All,
 }
 
@@ -48,7 +48,8 @@ impl EvidenceSource {
     fn each<'a>(self, ops: &Ops<'a>, mut with: impl FnMut(Source, Observation<'a>)) {
         observations::each(ops, &mut with);
         if self == EvidenceSource::All {
-            observations::each_of(ops, observations::locals(ops), with);
+            observations::each_of(ops, observations::locals(ops), &mut with);
+            observations::each_event(ops, with);
         }
     }
 }
@@ -146,6 +147,7 @@ impl<'a> Keys<'a> {
             Observation::Absent { at, .. } => known.absent.push(at),
             Observation::Put { .. } => known.puts.push(source.revision),
             Observation::Deleted { .. } => {
+                known.deletes.push(source.revision);
                 known.there.push(source.revision - 1);
                 known.absent.push(source.revision);
             }

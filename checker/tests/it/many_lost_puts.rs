@@ -1,7 +1,8 @@
 //! Tests hundreds of consecutive timed-out puts that no watcher observed, as happens under overload.
 
 use mettle_checker::history::{
-    Header, History, Origin, PutRequest, RangeRequest, Record, Request, Response, RpcError,
+    Event, Header, History, OnStream, Origin, PutRequest, RangeRequest, RangeResponse, Record,
+    Request, Response, RpcError, WatchCreateRequest, WatchResponse,
 };
 use mettle_checker::model::Store;
 use mettle_checker::{Options, Verdict, check};
@@ -78,4 +79,45 @@ fn a_serializable_read_of_the_past_guides_the_search() {
 #[test]
 fn a_wrong_read_of_the_past_is_not_legal() {
     assert_ne!(verdict(200, 210), Verdict::Legal);
+}
+
+/// All puts time out. A watcher sees the last ones, but a compaction has hidden the first `GAP` from it.
+fn watched_after_a_gap(wrong_version: i64) -> Verdict {
+    const GAP: usize = 40;
+    let (mut records, mut store, mut events) = (Vec::new(), Store::default(), Vec::new());
+    for number in 0..MADE {
+        let request = put(number, false);
+        store.execute(&request).expect("a plain put succeeds");
+        let change = store.changes(store.revision()).next().expect("a put changes its key");
+        events.extend((number >= GAP).then(|| Event { kv: change.kv(), ..Event::default() }));
+        records.push(Record::called(number as u64, number as u64, 1, 10, request));
+    }
+    events[0].kv.version += wrong_version;
+    let header = Header { revision: store.revision(), ..Header::default() };
+    let on = |id| OnStream {
+        id: LOST as u64 + id,
+        process: LOST as u64,
+        member: 1,
+        at_ns: 20 + id,
+        stream: 1,
+    };
+    let (key, range_end, start_revision) = ("k".into(), "l".into(), GAP as i64 + 2);
+    let watch =
+        WatchCreateRequest { stream: 1, key, range_end, start_revision, ..Default::default() };
+    let response = WatchResponse { header, ..WatchResponse::default() };
+    records.push(Record::sent(LOST as u64, LOST as u64, 1, 20, Request::WatchCreate(watch)));
+    records
+        .push(Record::watch_response(on(1), WatchResponse { created: true, ..response.clone() }));
+    records.push(Record::watch_response(on(2), WatchResponse { events, ..response }));
+    let read = Request::Range(RangeRequest { key: "z".into(), ..RangeRequest::default() });
+    let answer = Response::Range(RangeResponse { header: Some(header), ..Default::default() });
+    records.push(Record::called(2 * LOST as u64, 0, 1, 30, read).ok(31, answer));
+    let origin = Origin { start_revision: Some(1), ..Origin::default() };
+    check(&History { origin, records }, &Options { steps: 100_000, ..Options::default() }).verdict
+}
+
+#[test]
+fn later_watch_events_guide_the_search_through_a_gap() {
+    assert_eq!(watched_after_a_gap(0), Verdict::Legal);
+    assert_ne!(watched_after_a_gap(1), Verdict::Legal);
 }

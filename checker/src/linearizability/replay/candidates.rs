@@ -55,7 +55,14 @@ impl Replay<'_, '_> {
             let mut gathered = self.gather(hole, self.in_time(hole));
             let direction = if self.reversals == 1 { 1 } else { -1 };
             gathered.ranked.sort_unstable_by_key(|(fit, worth, number)| {
-                (*fit, *worth, direction * i64::from(*number))
+                // A change that another write must revert is more likely the more revisions are left for that.
+                let fit = match *fit {
+                    Fit::Conditional(by) => Fit::Conditional(direction * by),
+                    fit => fit,
+                };
+                let is_spare =
+                    matches!(fit, Fit::Needed(_)) || !self.is_watched_later(*number, hole);
+                (!is_spare, fit, *worth, direction * i64::from(*number))
             });
             let mut pool: Vec<u32> = gathered.ranked.iter().map(|(_, _, number)| *number).collect();
             self.prefer_shown_later(hole, &mut pool);
@@ -76,6 +83,21 @@ impl Replay<'_, '_> {
             self.drop_other_ends(&mut point.pool);
         }
         self.push_point(point);
+    }
+
+    /// Returns whether write `number` may have caused a watch event at an unclaimed revision after `hole`.
+    fn is_watched_later(&self, number: u32, hole: i64) -> bool {
+        let Some(watch_evidence) = self.watch_evidence else { return false };
+        let last_watched = self.last_watched.get_or_init(|| {
+            let mut last = vec![i64::MIN; self.indeterminate.len()];
+            for hole in self.ops.holes() {
+                let writers = self.watched(watch_evidence, hole).unwrap_or_default();
+                self.visit(writers.len());
+                writers.into_iter().for_each(|number| last[number as usize] = hole);
+            }
+            last
+        });
+        last_watched[number as usize] > hole
     }
 
     /// Lets an acknowledged revocation stand for every other end of its lease, since no other revision can need it.

@@ -19,7 +19,7 @@ mod responses;
 mod search;
 mod work;
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 
 use super::follow_support::PossibleWriters;
 use super::follow_support::ambiguity::Writer;
@@ -77,6 +77,8 @@ pub(crate) struct Replay<'a, 'b> {
     held: u64,
     /// The puts and deletes that remain to be explained. Computed on first use.
     demand: Option<Demand>,
+    /// For each indeterminate write: the last revision whose watch events it matches. Computed on first use.
+    last_watched: OnceCell<Vec<i64>>,
     pub(super) store: Store,
     pub(super) choice_points: Vec<ChoicePoint>,
     /// For each indeterminate write: the index of the choice point that uses it.
@@ -117,6 +119,7 @@ impl<'a, 'b> Replay<'a, 'b> {
             budget,
             held: 0,
             demand: None,
+            last_watched: OnceCell::new(),
             store,
             choice_points: Vec::new(),
             used: vec![None; indeterminate.len()],
