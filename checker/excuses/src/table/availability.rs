@@ -16,6 +16,11 @@ excuses! {
     LATE_NOTICE: "late_notice", Own, During, ["service.stream"],
     test "sim/cluster/src/verdict/late_streams.rs" only_the_stream_that_was_not_read_may_end_late;
 
+    /// Authentication may be on, and the member has no quorum. `mettled` then serves no serializable read, because it
+    /// cannot confirm its policy.
+    UNCONFIRMED_POLICY: "unconfirmed_policy", Own, During, ["service.local"],
+    test "sim/cluster/src/verdict/unconfirmed_policy.rs" only_a_member_with_authentication_and_no_leader_may_refuse_a_read;
+
     /// A run whose election timeout is below ten round trips, against etcd's tuning guide.
     SLOW_NETWORK: "slow_network", Any, During, ["service."],
     test "sim/cluster/src/verdict/availability.rs" ten_round_trips_are_enough_for_an_election;

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use mettle_checker::access::Setting;
 use mettle_checker::history::{self, History, Record, Request};
 use mettle_checker::service::{
-    self, Availability, Exemption, Impact, LeaderChange, Run, Scope, ServiceSettings,
+    self, Availability, Exemption, Impact, LOCAL, LeaderChange, Run, Scope, ServiceSettings,
 };
 use mettle_excuses::{Excuse, table};
 use mettle_observe::model::{Impairment, Model, Role};
@@ -14,7 +15,7 @@ use mettle_scenarios::time::MILLISECOND;
 use mettle_spec::RunSpec;
 use mettle_world::member::Member;
 
-use super::late_streams;
+use super::{late_streams, unconfirmed_policy};
 use crate::client::notices_silence_ns;
 use crate::context::ledger::{numbers, of_member};
 use crate::outcome::{Outcome, RejoiningMember};
@@ -110,7 +111,30 @@ pub(super) fn service_of(
         end_ns: *end_ns,
         settings,
     };
-    check_each_epoch(&run, model)
+    check_unless_policy_is_stale(target, outcome, &run, model)
+}
+
+fn check_unless_policy_is_stale(
+    target: &dyn Target,
+    outcome: &Outcome,
+    run: &Run<'_>,
+    model: &Model,
+) -> Availability {
+    let result = check_each_epoch(run, model);
+    let has_refused = result.checks.iter().any(|it| it.name == LOCAL && it.finding.is_some());
+    let earlier = model.earlier_access();
+    let changes = earlier.iter().chain([&outcome.access]).flat_map(|access| &access.changes);
+    let enabled_ns = changes.filter(|it| it.setting == Setting::Enabled).map(|it| it.call_ns).min();
+    match enabled_ns.filter(|_| has_refused && target.capabilities().rejects_other_histories) {
+        Some(enabled_ns) => {
+            let latency_ns = run.settings.latency_ns;
+            let cause =
+                unconfirmed_policy::Cause { enabled_ns, steady: &result.steady, latency_ns };
+            let records = cause.without_excused(run.records, model);
+            check_each_epoch(&Run { records: &records, ..*run }, model)
+        }
+        None => result,
+    }
 }
 
 /// Counts exemptions as uses of an excuse. The availability checks apply the members and the interval of each.

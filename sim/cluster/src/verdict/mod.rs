@@ -8,6 +8,7 @@ mod known;
 mod late_streams;
 pub(crate) mod report_dir;
 pub mod responses;
+mod unconfirmed_policy;
 
 use std::collections::BTreeMap;
 
