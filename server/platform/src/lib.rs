@@ -188,6 +188,13 @@ pub trait File: Send + Sync {
     /// Evicts the file from the page cache (`POSIX_FADV_DONTNEED`), so that later reads come from the disk. Dirty
     /// pages stay cached.
     fn forget_cached(&self) -> BoxFuture<'_, io::Result<()>>;
+    /// Like [`File::read_at`], but from the disk instead of the page cache.
+    fn read_from_disk(&self, offset: u64, len: usize) -> BoxFuture<'_, io::Result<Vec<u8>>> {
+        Box::pin(async move {
+            self.forget_cached().await?;
+            self.read_at(offset, len).await
+        })
+    }
 }
 
 /// Runs `work` through [`Disk::run`] and returns its value.

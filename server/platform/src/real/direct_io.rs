@@ -1,4 +1,4 @@
-//! Direct I/O (`O_DIRECT`) for page-aligned writes that are fsynced immediately. See `docs/design/storage.md`.
+//! Direct I/O (`O_DIRECT`) for page-aligned writes that are fsynced immediately, and for reading them back. See `docs/design/storage.md`.
 //!
 //! Such writes use no page cache, so the fsync has no dirty pages to write back. The fsync is still required to flush
 //! the device's own cache.
@@ -38,11 +38,45 @@ pub(super) fn write(file: &fs::File, offset: u64, bytes: &[u8]) -> io::Result<()
 }
 
 fn write_pieces(file: &fs::File, offset: u64, bytes: &[u8], pages: &mut [u8]) -> io::Result<()> {
-    let begin = pages.as_ptr().addr().next_multiple_of(PAGE_BYTES) - pages.as_ptr().addr();
+    let pages = aligned(pages);
     for (offset, piece) in (offset..).step_by(PIECE_BYTES).zip(bytes.chunks(PIECE_BYTES)) {
-        let aligned = &mut pages[begin..begin + piece.len()];
-        aligned.copy_from_slice(piece);
-        file.write_all_at(aligned, offset)?;
+        pages[..piece.len()].copy_from_slice(piece);
+        file.write_all_at(&pages[..piece.len()], offset)?;
     }
     Ok(())
+}
+
+/// Reads up to `len` bytes past the page cache. Returns `None` if the file system does not support that.
+///
+/// Changes the file's status flags, like [`write`].
+pub(super) fn read(file: &fs::File, offset: u64, len: usize) -> io::Result<Option<Vec<u8>>> {
+    if fcntl_setfl(file, OFlags::DIRECT).is_err() {
+        return Ok(None);
+    }
+    let read = PAGES.with_borrow_mut(|pages| read_pieces(file, offset, len, aligned(pages)));
+    fcntl_setfl(file, OFlags::empty())?;
+    match read {
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => Ok(None),
+        read => read.map(Some),
+    }
+}
+
+fn read_pieces(file: &fs::File, offset: u64, len: usize, pages: &mut [u8]) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(len);
+    while bytes.len() < len {
+        let (at, missing) = (offset + bytes.len() as u64, len - bytes.len());
+        let skipped = (at % PAGE_BYTES as u64) as usize;
+        let wanted = (skipped + missing).next_multiple_of(PAGE_BYTES).min(PIECE_BYTES);
+        let count = file.read_at(&mut pages[..wanted], at - skipped as u64)?;
+        if count <= skipped {
+            break;
+        }
+        bytes.extend_from_slice(&pages[skipped..count.min(skipped + missing)]);
+    }
+    Ok(bytes)
+}
+
+fn aligned(pages: &mut [u8]) -> &mut [u8] {
+    let begin = pages.as_ptr().addr().next_multiple_of(PAGE_BYTES) - pages.as_ptr().addr();
+    &mut pages[begin..]
 }

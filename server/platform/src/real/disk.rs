@@ -302,6 +302,19 @@ impl File for RealFile {
         self.on(|file| Ok(rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed)?))
     }
 
+    #[cfg(target_os = "linux")]
+    fn read_from_disk(&self, offset: u64, len: usize) -> BoxFuture<'_, io::Result<Vec<u8>>> {
+        Box::pin(async move {
+            if let Some(bytes) =
+                self.on(move |file| super::direct_io::read(file, offset, len)).await?
+            {
+                return Ok(bytes);
+            }
+            self.forget_cached().await?;
+            self.read_at(offset, len).await
+        })
+    }
+
     /// Does nothing: only Linux can evict a file from the page cache, so later reads may return cached bytes.
     #[cfg(not(target_os = "linux"))]
     fn forget_cached(&self) -> BoxFuture<'_, io::Result<()>> {

@@ -216,3 +216,15 @@ async fn a_cancelled_read_is_skipped() {
     assert!(worked.await.is_err(), "a cancelled read must be dropped without running");
     assert_eq!(reading(&disk, || 7).await, 7);
 }
+
+#[tokio::test]
+async fn a_read_from_disk_returns_any_range() {
+    let dir = TempDir::new();
+    let file = dir.platform().disk.open("f", Open::Truncate).await.unwrap();
+    let bytes: Bytes = (0..(1 << 20) + 9000).map(|at: usize| (at % 251) as u8).collect();
+    file.write_at(0, bytes.clone()).await.unwrap();
+    for (offset, len) in [(0, 4096), (4000, 200), (7, bytes.len()), (bytes.len() + 1, 5)] {
+        let expected = &bytes[offset.min(bytes.len())..(offset + len).min(bytes.len())];
+        assert!(file.read_from_disk(offset as u64, len).await.unwrap() == expected, "{offset}");
+    }
+}

@@ -147,6 +147,10 @@ impl File for BallastedFile {
     fn forget_cached(&self) -> BoxFuture<'_, io::Result<()>> {
         self.file.forget_cached()
     }
+
+    fn read_from_disk(&self, offset: u64, len: usize) -> BoxFuture<'_, io::Result<Vec<u8>>> {
+        self.file.read_from_disk(offset, len)
+    }
 }
 
 #[derive(Debug)]

@@ -44,10 +44,8 @@ impl Wal {
         }
         self.holds_vote = false;
         let path = self.active_path();
-        let forgotten = self.file.forget_cached().await;
-        self.checked("read", &path, forgotten)?;
         for Write { offset, len, crc: written } in writes {
-            let bytes = self.file.read_at(offset, len).await;
+            let bytes = self.file.read_from_disk(offset, len).await;
             let read = crc32c::crc32c(&self.checked("read", &path, bytes)?);
             if read != written {
                 self.poisoned = true;
