@@ -32,12 +32,11 @@ pub(super) fn add_services(routes: Routes, message_bytes: usize) -> Routes {
 /// Returns whether a method may be forwarded as it is. The others read or destroy what other namespaces hold, or
 /// administer the whole cluster.
 pub(super) fn may_forward(path: &str) -> bool {
-    const METHODS: [&str; 6] = [
+    const METHODS: [&str; 5] = [
         AUTHENTICATE,
         "/etcdserverpb.Auth/AuthStatus",
         "/etcdserverpb.Lease/LeaseGrant",
         "/etcdserverpb.Lease/LeaseKeepAlive",
-        "/etcdserverpb.Lease/LeaseLeases",
         "/etcdserverpb.Maintenance/Status",
     ];
     METHODS.contains(&path) || !path.starts_with("/etcdserverpb.")

@@ -177,6 +177,10 @@ impl kv_server::Kv for Kv {
         request: Request<pb::CompactionRequest>,
     ) -> Result<Response<pb::CompactionResponse>, Status> {
         let (caller, request) = open(request);
+        // It would discard the history of every namespace.
+        if !caller.state.namespace.is_whole_store() {
+            return Err(super::confined::refusal());
+        }
         kv(caller).compact(request).await.map(Response::into_inner).map(Response::new)
     }
 }

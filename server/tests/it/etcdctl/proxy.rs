@@ -156,6 +156,9 @@ fn a_namespace_hides_other_keys(cluster: &Cluster) {
             "a\n1\n"
         );
     }
+    for line in ["compact 2", "lease list"] {
+        assert!(proxy.etcdctl(cluster, line).contains("beyond the proxy's --namespace"), "{line}");
+    }
 }
 
 fn permissions_apply_to_cached_keys(cluster: &Cluster) {
