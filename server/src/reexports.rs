@@ -113,8 +113,6 @@ pub mod node {
     #[doc(hidden)]
     pub use self::lease::lessor;
     #[doc(hidden)]
-    pub use self::membership::bootstrap;
-    #[doc(hidden)]
     pub use self::membership::initial_members as declared;
     #[doc(hidden)]
     pub use self::storage::applier;
@@ -187,11 +185,6 @@ pub mod node {
 
     /// Membership: bootstrap, membership changes, learner promotion, and the rejoin of a member that lost its WAL.
     pub mod membership {
-
-        /// Decides whether a member with an empty WAL is new and may start, or has lost its disk.
-        pub mod bootstrap {
-            pub use mettle_core::node::membership::bootstrap::ask;
-        }
 
         /// Derives the initial members and their peer addresses from the configuration.
         pub mod initial_members {

@@ -155,6 +155,8 @@ pub const NAMES: &[&str] = &[
     "state not defragmented",
     "state of another will not do",
     "state whole after all",
+    "unconfirmed peer admitted",
+    "unconfirmed peer refused",
     "unknown member called back",
     "value before a put is not read",
     "wal buffer written out early",

@@ -20,7 +20,7 @@ use super::mock_peer::MockPeer;
 use super::ports::free_addr;
 
 #[derive(Clone)]
-struct Nowhere;
+pub(crate) struct Nowhere;
 
 impl Inbox for Nowhere {
     async fn give(&self, _: Received) -> Result<(), Closed> {

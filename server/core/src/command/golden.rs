@@ -8,7 +8,7 @@ use super::{
     Alarm, Attributes, Body, Command, CompactRequest, Compare, CompareResult, CompareTarget,
     CorruptAlarm, DeleteRangeRequest, DigestReport, Header, KeyRange, LeaseExpire, LeaseGrant,
     LeaseNote, LeaseRevoke, LeaseVersion, MemberChange, MemberChangeKind, MemberRecord, ProposalId,
-    PutRequest, RangeRequest, Rejoin, RequestOp, SortOrder, SortTarget, TxnRequest,
+    PutRequest, RangeRequest, Rejoin, RequestOp, RevisionSkip, SortOrder, SortTarget, TxnRequest,
 };
 use crate::identity::BootId;
 
@@ -24,6 +24,14 @@ where
         let command = Command { header: Header::of(ProposalId::default()), body: body.clone() };
         let is_write = body.is_write() || matches!(body, Body::Auth(_));
         assert_eq!(Command::is_client_write(&command.encode()), is_write, "{body:?}");
+        // Every release must reject the same entries during NOSPACE, or the members of a mixed cluster diverge.
+        let grows = match body {
+            Body::Txn(txn) => {
+                txn.success.iter().chain(&txn.failure).any(|op| matches!(op, RequestOp::Put(_)))
+            }
+            body => matches!(body, Body::Put(_) | Body::LeaseGrant(_)),
+        };
+        assert_eq!(body.grows(), grows, "{body:?}");
     }
 }
 
@@ -103,7 +111,9 @@ fn commands_about_members_keep_their_bytes() {
     let (member, life) = (9, BootId { incarnation: 7, boot: 8 });
     let (name, urls) = ("m".to_owned(), vec!["u".to_owned()]);
     let said = Attributes { member, name: name.clone(), client_urls: urls.clone(), life };
-    pinned(Body::Publish(said), &[4, 9, 1, b'm', 1, 1, b'u', 7, 8]);
+    pinned(Body::Publish(said.clone()), &[4, 9, 1, b'm', 1, 1, b'u', 7, 8]);
+    let skip = RevisionSkip { wall_micros: 2, random: 3 };
+    pinned(Body::NewHistory(said, skip), &[16, 9, 1, b'm', 1, 1, b'u', 7, 8, 4, 3]);
     pinned(Body::Rejoin(Rejoin { member, life }), &[5, 9, 7, 8]);
     pinned(Body::Audit(DigestReport { member, index: 1, digest: 2 }), &[6, 9, 1, 2]);
     pinned(Body::Alarm(Alarm { member, is_raised: true }), &[11, 9, 1]);

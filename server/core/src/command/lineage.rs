@@ -76,13 +76,8 @@ impl Lineage {
         postcard::from_bytes(&bytes?).ok()
     }
 
-    /// Appends a leader term and returns its encoded marker command.
-    pub fn begin(&mut self, tenure: LeaderTerm) -> Bytes {
-        self.begin_with(tenure, None)
-    }
-
-    /// Like [`Lineage::begin`]. With a `skip`, the marker also moves the revision.
-    pub(crate) fn begin_with(&mut self, tenure: LeaderTerm, skip: Option<RevisionSkip>) -> Bytes {
+    /// Appends a leader term and returns its encoded marker command. With a `skip`, the marker also moves the revision.
+    pub fn begin(&mut self, tenure: LeaderTerm, skip: Option<RevisionSkip>) -> Bytes {
         if self.tenures.len() == TENURES_MAX {
             self.forgotten = self.tenures.remove(1).term;
         }
@@ -110,7 +105,7 @@ impl Lineage {
         let is_uncommitted =
             if planted!("force_trusts_uncommitted_marker") { false } else { is_uncommitted };
         let nonce = if is_uncommitted { (nonce & !TAG_MASK) | UNCOMMITTED_ROOT } else { nonce };
-        self.begin_with(LeaderTerm { term, index, nonce, is_forced: true }, skip)
+        self.begin(LeaderTerm { term, index, nonce, is_forced: true }, skip)
     }
 
     /// Returns the attributes that store this lineage. Those of a later `term` replace them.
@@ -166,7 +161,7 @@ mod tests {
     fn a_marker_carries_the_first_term_and_the_latest_ones() {
         let tenure = |term| LeaderTerm { term, index: 10 * term, nonce: !term, is_forced: false };
         let mut lineage = Lineage::default();
-        let markers: Vec<_> = (1..=40).map(|term| lineage.begin(tenure(term))).collect();
+        let markers: Vec<_> = (1..=40).map(|term| lineage.begin(tenure(term), None)).collect();
         assert_eq!(Lineage::in_command(&markers[39]).as_ref(), Some(&lineage));
         assert_eq!((lineage.tenures.len(), lineage.tenures[0]), (TENURES_MAX, tenure(1)));
         assert!(!lineage.lacks(&tenure(2)) && !lineage.lacks(&tenure(40)));
@@ -178,7 +173,7 @@ mod tests {
         let restored = Lineage { origin: 99, ..Lineage::default() };
         let forced = Lineage::in_command(&restored.clone().force(2, 2, 77, 1, None)).unwrap();
         let mut left_out = restored.clone();
-        left_out.begin(LeaderTerm { term: 2, index: 2, nonce: 5, is_forced: false });
+        left_out.begin(LeaderTerm { term: 2, index: 2, nonce: 5, is_forced: false }, None);
         assert!(forced.was_forced_from(&restored) && forced.was_forced_from(&left_out));
         assert!(!left_out.was_forced_from(&forced));
     }

@@ -31,6 +31,7 @@ pub struct AdvertisedState {
     /// different one. If it is 0, streams carry no history.
     pub process: u64,
     pub(crate) kind: MemberKind,
+    pub(super) vouchers: super::Vouchers,
     /// Set while running on a stale copy of the disk. Candidates whose log ends before this position get no vote.
     vote_floor: Mutex<Option<Position>>,
     report: Mutex<Report>,
@@ -49,6 +50,7 @@ impl AdvertisedState {
         AdvertisedState {
             process,
             kind: MemberKind::Data,
+            vouchers: super::Vouchers::default(),
             vote_floor: Mutex::new(vote_floor),
             report: Mutex::new(report),
             copies: Mutex::default(),

@@ -19,6 +19,7 @@ use tonic::{Request, Response, Status, Streaming};
 use super::byte_budget::ByteBudget;
 use super::callers::{Callers, Greeting, copies_in, kind_in, url_in};
 use super::checksum::open;
+use super::gate::{Admission, Claim, Gate};
 use super::handshake::RejectReason;
 use super::header::{PeerHello, accept};
 use super::inbox::{Closed, Inbox, Received};
@@ -27,12 +28,13 @@ use super::rejection::refuse;
 use super::report::{self, Condition, Stake};
 use super::snapshot_receiver::SnapshotReceiver;
 use super::traffic::Traffic;
+use super::voucher::Voucher;
 use super::{lease, members, records, status};
 use crate::command::Command;
 use crate::consensus::types::{Message, MessageBody, Payload};
 use crate::identity::{BootId, Identity};
 use crate::log::log;
-use crate::platform::{Clock, Elapsed, Timer, timeout};
+use crate::platform::{Clock, Elapsed, Platform, Timer, timeout};
 use crate::{planted, probe};
 
 /// Idle timeout between complete frames of a snapshot stream. The sender may resume on a new stream.
@@ -43,6 +45,7 @@ const IDLE_INTERVALS_MAX: u32 = 3;
 /// An inbound stream with an idle timer.
 struct Frames<'a> {
     stream: Streaming<Frame>,
+    voucher: Voucher,
     timer: Timer<'a>,
 }
 
@@ -65,6 +68,8 @@ impl Frames<'_> {
 struct RemotePeer {
     member: u64,
     life: BootId,
+    voucher: Voucher,
+    admission: Admission,
 }
 
 /// The gRPC service on the peer URL.
@@ -79,6 +84,8 @@ pub struct PeerService<I> {
     traffic: Traffic,
     snapshots: SnapshotReceiver,
     callers: Callers,
+    /// Set by the listener, through which all requests of a running member arrive.
+    gate: Option<Arc<Gate>>,
     inbox: I,
 }
 
@@ -104,12 +111,16 @@ impl<I: Inbox> PeerService<I> {
             traffic,
             snapshots,
             callers,
+            gate: None,
             inbox,
         }
     }
 
-    pub(super) fn with_callers(self, callers: Callers) -> PeerService<I> {
-        PeerService { callers, ..self }
+    /// Connects the service to the listener's list of callers, and makes it verify who sends a stream.
+    pub(super) fn behind(self, platform: &Platform, callers: Callers) -> PeerService<I> {
+        let shown = self.register.own().clone();
+        let gate = Gate::new(platform.clone(), self.identity, shown, self.header_timeout);
+        PeerService { callers, gate: Some(Arc::new(gate)), ..self }
     }
 
     /// Returns the per-peer traffic counters.
@@ -117,8 +128,9 @@ impl<I: Inbox> PeerService<I> {
         &self.traffic
     }
 
-    fn frames(&self, stream: Streaming<Frame>) -> Frames<'_> {
-        Frames { stream, timer: Timer::new(&*self.clock) }
+    fn frames(&self, request: Request<Streaming<Frame>>) -> Frames<'_> {
+        let (voucher, timer) = (Voucher::of(request.metadata()), Timer::new(&*self.clock));
+        Frames { stream: request.into_inner(), voucher, timer }
     }
 
     /// Reads a stream's header and returns the sender and the first frame. Rejects a stream addressed to another member
@@ -129,16 +141,44 @@ impl<I: Inbox> PeerService<I> {
             return Err(Status::invalid_argument("the stream does not start with a header"));
         };
         self.callers.note(&first);
-        let remote =
-            self.meet(accept(head, self.identity)?, Greeting::in_frame(&first)?.as_ref())?;
-        Ok((remote, first))
+        let (speaker, greeting) = (accept(head, self.identity)?, Greeting::in_frame(&first)?);
+        Ok((self.meet(speaker, frames.voucher, greeting.as_ref()).await?, first))
     }
 
-    fn meet(&self, speaker: PeerHello, greeting: Option<&Greeting>) -> Result<RemotePeer, Status> {
+    async fn meet(
+        &self,
+        speaker: PeerHello,
+        voucher: Voucher,
+        greeting: Option<&Greeting>,
+    ) -> Result<RemotePeer, Status> {
         let (member, life) = (speaker.identity.member_id, speaker.beginning.life);
+        let (claim, mut admission) = (Claim { member, voucher }, Admission::Confirmed);
+        if let Some(gate) = self.gate.as_ref().filter(|gate| !gate.has_confirmed(claim)) {
+            // A removed or outdated member must learn that, wherever it runs.
+            if let Some(reason) = self.register.objection(member, speaker.beginning, greeting) {
+                return Err(self.refuse(speaker, &reason));
+            }
+            admission = Box::pin(gate.admit(claim)).await?;
+        }
         let met = self.register.greet(member, speaker.beginning, greeting);
         met.map_err(|stranger| self.refuse(speaker, &stranger))?;
-        Ok(RemotePeer { member, life })
+        Ok(RemotePeer { member, life, voucher, admission })
+    }
+
+    /// Runs `work` on a peer's stream, for as long as that peer is admitted.
+    async fn while_admitted<T>(
+        &self,
+        RemotePeer { member, voucher, admission, .. }: RemotePeer,
+        work: impl Future<Output = Result<T, Status>>,
+    ) -> Result<T, Status> {
+        let Some(gate) = self.gate.as_ref().filter(|_| admission == Admission::Needed) else {
+            return work.await;
+        };
+        tokio::select! {
+            biased;
+            result = work => result,
+            status = Box::pin(gate.revoked(Claim { member, voucher })) => Err(status),
+        }
     }
 
     fn refuse(&self, speaker: PeerHello, why: &RejectReason) -> Status {
@@ -234,50 +274,21 @@ impl<I: Inbox> PeerService<I> {
             .map_err(|why| Status::failed_precondition(why.to_string()))
     }
 
-    async fn give(&self, received: Received) -> Result<(), Status> {
-        let given = self.inbox.give(received).await;
-        given.map_err(|Closed| Status::unavailable("the member is stopping"))
-    }
-}
-
-/// Rejects a message that contains a command whose end-to-end checksum does not match.
-fn check_commands(body: &MessageBody) -> Result<(), Status> {
-    let damaged = |what: String, error| {
-        probe!("command damaged between members");
-        Status::data_loss(format!("{what} is damaged: {error}"))
-    };
-    match body {
-        MessageBody::Propose { command } => {
-            Command::check(command).map_err(|error| damaged("a proposal".to_owned(), error))
-        }
-        MessageBody::Append { entries, .. } => entries.iter().try_for_each(|entry| {
-            let (Payload::Command(command) | Payload::Membership { command, .. }) = &entry.payload
-            else {
-                return Ok(());
-            };
-            let check = Command::check(command);
-            check.map_err(|error| damaged(format!("entry {}", entry.index), error))
-        }),
-        _ => Ok(()),
-    }
-}
-
-#[tonic::async_trait]
-impl<I: Inbox> Peer for PeerService<I> {
-    async fn stream(
+    /// Delivers the messages of a Raft stream until it ends.
+    async fn receive(
         &self,
-        request: Request<Streaming<Frame>>,
+        from: RemotePeer,
+        first: &Frame,
+        mut frames: Frames<'_>,
     ) -> Result<Response<StreamEnd>, Status> {
-        let mut frames = self.frames(request.into_inner());
-        let (from, first) = self.read_header(&mut frames).await?;
         // etcd's words. The Bitnami image waits for them at each restart.
         let peer = format!("{:x}", from.member);
         log!(info, peer, "established TCP streaming connection with remote peer");
         let counts = self.traffic.with(from.member);
-        let _connected = counts.connects(self.clock.now(), url_in(&first)?);
-        counts.announces(kind_in(&first));
-        let mut greeting = Greeting::in_frame(&first)?;
-        counts.set_copies(copies_in(&first));
+        let _connected = counts.connects(self.clock.now(), url_in(first)?);
+        counts.announces(kind_in(first));
+        let mut greeting = Greeting::in_frame(first)?;
+        counts.set_copies(copies_in(first));
         // Also without a greeting: what an earlier stream announced must not outlive it.
         let position = greeting.as_ref().map(|it| it.history.committed).unwrap_or_default();
         self.give(Received::Committed { member: from.member, position }).await?;
@@ -319,11 +330,50 @@ impl<I: Inbox> Peer for PeerService<I> {
         }
     }
 
+    async fn give(&self, received: Received) -> Result<(), Status> {
+        let given = self.inbox.give(received).await;
+        given.map_err(|Closed| Status::unavailable("the member is stopping"))
+    }
+}
+
+/// Rejects a message that contains a command whose end-to-end checksum does not match.
+fn check_commands(body: &MessageBody) -> Result<(), Status> {
+    let damaged = |what: String, error| {
+        probe!("command damaged between members");
+        Status::data_loss(format!("{what} is damaged: {error}"))
+    };
+    match body {
+        MessageBody::Propose { command } => {
+            Command::check(command).map_err(|error| damaged("a proposal".to_owned(), error))
+        }
+        MessageBody::Append { entries, .. } => entries.iter().try_for_each(|entry| {
+            let (Payload::Command(command) | Payload::Membership { command, .. }) = &entry.payload
+            else {
+                return Ok(());
+            };
+            let check = Command::check(command);
+            check.map_err(|error| damaged(format!("entry {}", entry.index), error))
+        }),
+        _ => Ok(()),
+    }
+}
+
+#[tonic::async_trait]
+impl<I: Inbox> Peer for PeerService<I> {
+    async fn stream(
+        &self,
+        request: Request<Streaming<Frame>>,
+    ) -> Result<Response<StreamEnd>, Status> {
+        let mut frames = self.frames(request);
+        let (from, first) = self.read_header(&mut frames).await?;
+        self.while_admitted(from, self.receive(from, &first, frames)).await
+    }
+
     async fn snapshot(
         &self,
         request: Request<Streaming<Frame>>,
     ) -> Result<Response<SnapshotEnd>, Status> {
-        let mut frames = self.frames(request.into_inner());
+        let mut frames = self.frames(request);
         let (from, _) = self.read_header(&mut frames).await?;
         self.register.acquaintances().until_introduced().await;
         let Some(first) = frames.next(SNAPSHOT_SILENCE_MAX).await? else {
@@ -362,7 +412,8 @@ impl<I: Inbox> Peer for PeerService<I> {
         &self,
         request: Request<IntroduceRequest>,
     ) -> Result<Response<Introduced>, Status> {
-        let remote = self.meet(self.requester(request.into_inner().head)?, None)?;
+        let speaker = self.requester(request.get_ref().head)?;
+        let remote = self.meet(speaker, Voucher::of(request.metadata()), None).await?;
         let durable = self.register.acquaintances().until_durable(remote.member);
         let late = |Elapsed| Status::unavailable("timed out recording the new member on disk");
         timeout(&*self.clock, self.header_timeout, durable).await.map_err(late)?;

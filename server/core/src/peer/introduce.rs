@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use mettle_api::peer::{IntroduceRequest, peer_client::PeerClient};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 
 use super::handshake::BootState;
 use super::header::{PeerHello, header};
@@ -27,7 +27,8 @@ impl Peers {
 
     async fn introduce_at(&self, to: NodeId, addr: SocketAddr) -> Result<(), Status> {
         let Inner { own, platform, .. } = &*self.0;
-        let mut request = Request::new(IntroduceRequest { head: Some(header(*own, to)) });
+        let mut request =
+            self.voucher_for(to).attach(IntroduceRequest { head: Some(header(*own, to)) });
         request.set_timeout(REQUEST_TIMEOUT);
         let Err(status) = PeerClient::new(channel(platform, addr)).introduce(request).await else {
             return Ok(());

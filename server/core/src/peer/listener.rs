@@ -14,6 +14,7 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::callers::Callers;
+use super::gate;
 use super::handshake::BootState;
 use super::header::{PeerHello, accept};
 use super::inbound::PeerService;
@@ -22,7 +23,7 @@ use super::known_peers::FirstIncarnations;
 use super::records::{self, RecordCopies, RecordName};
 use super::report::{self, Condition, Report, Stake};
 use super::status::{self, REQUEST_TIMEOUT};
-use super::voucher::{self, Vouchers};
+use super::voucher::{Voucher, Vouchers};
 use crate::identity::{BootId, Identity};
 use crate::platform::{BoxFuture, Platform, timeout};
 
@@ -87,13 +88,14 @@ impl<I: Inbox> PeerListener<I> {
 
     /// Ends the startup phase and routes all further requests to `service`.
     pub fn open(&self, service: PeerService<I>) {
-        let is_first = self.service.set(service.with_callers(self.callers.clone())).is_ok();
+        let is_first =
+            self.service.set(service.behind(&self.platform, self.callers.clone())).is_ok();
         assert!(is_first, "the peer service was installed twice");
     }
 
     /// Returns the vouchers for this member's own requests.
     pub fn vouchers(&self) -> &Vouchers {
-        self.service.get().map_or(&self.vouchers, |service| &service.register.vouchers)
+        self.service.get().map_or(&self.vouchers, |service| &service.register.own().vouchers)
     }
 
     /// Fails unless a request for keys comes from the process at a member's listed peer URL.
@@ -107,11 +109,10 @@ impl<I: Inbox> PeerListener<I> {
         };
         let head = head.ok_or_else(|| Status::invalid_argument("the request has no header"))?;
         let sender = accept(head, identity)?.identity.member_id;
-        let member = members.iter().find(|member| member.id == sender);
-        let member =
-            member.ok_or_else(|| Status::permission_denied("the sender is not a member"))?;
+        let listed = (sender, gate::listed_at(&self.platform, &members, sender));
         let own = PeerHello { identity, beginning: BootState::default() };
-        voucher::verify(&self.platform, own, member, headers).await
+        let call = Voucher::of(headers).is_confirmed(&self.platform, own, listed, REQUEST_TIMEOUT);
+        call.await.then_some(()).ok_or_else(gate::refusal)
     }
 
     fn service(&self) -> Result<&PeerService<I>, Status> {
@@ -218,7 +219,7 @@ impl<I: Inbox> Reporter for PeerListener<I> {
         &self,
         request: Request<StandingRequest>,
     ) -> Result<Response<ReportResponse>, Status> {
-        if let Some(answer) = self.vouchers().confirm(request.metadata()) {
+        if let Some(answer) = self.vouchers().confirm(&request) {
             return answer;
         }
         if let Some(service) = self.service.get() {

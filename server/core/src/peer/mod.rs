@@ -12,6 +12,8 @@
 //! disk was replaced is rejected ([`PeerRegistry`]). The rejected member exits, but only if the rejection provably
 //! comes from the peer it dialled. The first frame also advertises the sender's peer URL (`address`) and its kind.
 //!
+//! An id is no proof of membership, so a member calls the sender's listed peer URL back (`gate`, `voucher`).
+//!
 //! A stream also carries the sender's [`History`]. Members whose histories have forked reject each other.
 //!
 //! A new member first has its peers record it on disk (`introduce`, `known_peers`). A member that has lost its log
@@ -33,6 +35,7 @@ mod backoff;
 mod byte_budget;
 mod callers;
 mod checksum;
+mod gate;
 #[cfg(test)]
 mod golden;
 mod handshake;
@@ -129,6 +132,7 @@ struct Inner {
     platform: Platform,
     links: Links,
     silence_max: Duration,
+    shown: Arc<AdvertisedState>,
 }
 
 impl Peers {
@@ -155,9 +159,10 @@ impl Peers {
         spawn: Spawn,
     ) -> Peers {
         let silence_max = settings.silence_max;
-        let links = Links::new(own, shown, platform.clone(), settings, inbox.clone(), spawn);
+        let links =
+            Links::new(own, shown.clone(), platform.clone(), settings, inbox.clone(), spawn);
         let started =
-            Peers(Arc::new(Inner { own, platform: platform.clone(), links, silence_max }));
+            Peers(Arc::new(Inner { own, platform: platform.clone(), links, silence_max, shown }));
         started.follow(peers);
         started
     }
@@ -184,6 +189,10 @@ impl Peers {
             crate::probe!("unknown member called back");
             self.0.links.add(to, addr);
         }
+    }
+
+    fn voucher_for(&self, to: NodeId) -> voucher::Voucher {
+        self.0.shown.vouchers.for_peer(&self.0.platform, to)
     }
 
     /// Returns the address currently used for `to`, or `None` if it is not a peer.
@@ -244,7 +253,7 @@ impl Peers {
         let message = Message { from, to, term, body: MessageBody::Snapshot { mark } };
         snapshot_sender::snapshot(
             &self.0.platform,
-            self.0.own,
+            (self.0.own, self.voucher_for(to)),
             place,
             self.0.silence_max,
             message,

@@ -154,7 +154,8 @@ impl<I: Inbox> Outbound<I> {
         }
         let (frames, stream) = mpsc::channel(FRAMES_MAX);
         let mut client = PeerClient::new(self.channel.clone());
-        let call = client.stream(ReceiverStream::new(stream));
+        let voucher = self.own.shown.vouchers.for_peer(&self.platform, self.to);
+        let call = client.stream(voucher.attach(ReceiverStream::new(stream)));
         let is_closed = tokio::select! {
             biased;
             answer = call => {

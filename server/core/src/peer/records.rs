@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use mettle_api::peer::{RecordsRequest, RecordsResponse, peer_client::PeerClient};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::checksum::{open, seal};
 use super::header::{PeerHello, header};
@@ -32,13 +32,12 @@ impl Peers {
     /// Fails like [`ask`], or if `to` is not a peer.
     pub async fn ask_records(
         &self,
-        vouchers: &Vouchers,
         to: NodeId,
         names: Vec<RecordName>,
         bytes: usize,
     ) -> Result<RecordCopies, Status> {
-        let ask_at =
-            |addr| ask(&self.0.platform, (self.0.own, vouchers), to, addr, names.clone(), bytes);
+        let own = (self.0.own, &self.0.shown.vouchers);
+        let ask_at = |addr| ask(&self.0.platform, own, to, addr, names.clone(), bytes);
         super::ask_in_turn(self.addresses(to), ask_at).await
     }
 }
@@ -58,8 +57,9 @@ pub async fn ask(
     let mut client = PeerClient::new(channel(platform, addr))
         .max_decoding_message_size(bytes + (names.len() + 1) * NAME_BYTES);
     let head = Some(header(own, to));
-    let mut request = Request::new(RecordsRequest { head, revisions: seal(&names).into() });
-    let _voucher = vouchers.attach(platform, &mut request);
+    let request = vouchers
+        .for_peer(platform, to)
+        .attach(RecordsRequest { head, revisions: seal(&names).into() });
     let answer = timeout(&*platform.clock, REQUEST_TIMEOUT, client.records(request)).await;
     let silent = |Elapsed| Err(Status::deadline_exceeded("timed out waiting for records"));
     open(&answer.unwrap_or_else(silent)?.into_inner().records)

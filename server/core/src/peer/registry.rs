@@ -31,7 +31,6 @@ pub struct PeerRegistry {
     known: Mutex<Known>,
     acquaintances: KnownPeers,
     own: Arc<AdvertisedState>,
-    pub(crate) vouchers: super::Vouchers,
 }
 
 #[derive(Debug, Default)]
@@ -142,16 +141,36 @@ impl PeerRegistry {
         beginning: BootState,
         greeting: Option<&Greeting>,
     ) -> Result<(), RejectReason> {
-        let own = self.own.report().history.clone();
-        let greeting = greeting.map(|greeting| (greeting.process, &greeting.history));
-        let mut known = self.known();
-        let accepted = known.record(member).greet(&own, member, beginning, greeting)?;
+        let (mut known, accepted) = self.check(member, beginning, greeting)?;
         if accepted.published.is_none() {
             known.published.remove(&member);
         }
         known.met.extend(accepted.met.map(|met| (member, met)));
         self.acquaintances.meet(member, beginning.life);
         Ok(())
+    }
+
+    /// Returns the reason for which [`PeerRegistry::greet`] would reject a peer, and records nothing.
+    pub(super) fn objection(
+        &self,
+        member: NodeId,
+        beginning: BootState,
+        greeting: Option<&Greeting>,
+    ) -> Option<RejectReason> {
+        self.check(member, beginning, greeting).err()
+    }
+
+    fn check(
+        &self,
+        member: NodeId,
+        beginning: BootState,
+        greeting: Option<&Greeting>,
+    ) -> Result<(MutexGuard<'_, Known>, PeerRecord), RejectReason> {
+        let own = self.own.report().history.clone();
+        let greeting = greeting.map(|greeting| (greeting.process, &greeting.history));
+        let known = self.known();
+        let accepted = known.record(member).greet(&own, member, beginning, greeting)?;
+        Ok((known, accepted))
     }
 
     /// Records any vote or acknowledgement in `message`. Returns `false` if `life` is not the sender's current

@@ -17,6 +17,7 @@ use super::backoff::Retries;
 use super::checksum::seal;
 use super::header::{PeerHello, head};
 use super::outbound::snapshot_channel;
+use super::voucher::Voucher;
 use crate::consensus::types::Message;
 use crate::limits::SNAPSHOT_KEPT_BYTES_MAX;
 use crate::log::log;
@@ -52,7 +53,7 @@ struct OutgoingSnapshot {
 /// connection attempt, because the peer may move or be removed during the transfer.
 pub(super) async fn snapshot(
     platform: &Platform,
-    own: PeerHello,
+    own: (PeerHello, Voucher),
     place: impl Fn() -> Option<SocketAddr>,
     mut silence_max: Duration,
     message: Message,
@@ -113,7 +114,7 @@ impl OutgoingSnapshot {
     async fn stream(
         &mut self,
         platform: &Platform,
-        own: PeerHello,
+        (own, voucher): (PeerHello, Voucher),
         channel: Channel,
         message: &Message,
     ) -> Result<(), Status> {
@@ -121,7 +122,7 @@ impl OutgoingSnapshot {
         let first = Frame { number: self.id, payload: seal(message).into(), ..Frame::default() };
         let mut client = PeerClient::new(channel);
         let (frames, stream) = mpsc::channel(FRAMES_MAX);
-        let mut call = std::pin::pin!(client.snapshot(ReceiverStream::new(stream)));
+        let mut call = std::pin::pin!(client.snapshot(voucher.attach(ReceiverStream::new(stream))));
         tokio::select! {
             biased;
             answer = &mut call => return answer.map(drop),

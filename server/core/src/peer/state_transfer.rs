@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use mettle_api::peer::{Frame, StateRequest, peer_client::PeerClient};
 use tokio::sync::mpsc;
-use tonic::{Request, Status, Streaming};
+use tonic::{Status, Streaming};
 
 use super::Vouchers;
 use super::header::{PeerHello, header};
@@ -34,8 +34,8 @@ pub async fn ask(
     addr: SocketAddr,
 ) -> Result<State, Status> {
     let mut client = PeerClient::new(channel(platform, addr));
-    let mut request = Request::new(StateRequest { head: Some(header(own, to)) });
-    let _voucher = vouchers.attach(platform, &mut request);
+    let request =
+        vouchers.for_peer(platform, to).attach(StateRequest { head: Some(header(own, to)) });
     let answer = timeout(&*platform.clock, SILENCE_MAX, client.state(request)).await;
     let stream = answer.unwrap_or_else(|Elapsed| Err(silent()))?.into_inner();
     Ok(State { platform: platform.clone(), stream })

@@ -173,6 +173,9 @@ impl Startup {
         self.removed_ids.insert(self.id());
         self.erase();
         self.peers.reset();
+        if planted!("replaced_member_waits_for_leader") {
+            self.peers.source = Some(true);
+        }
         self.retry();
     }
 

@@ -103,6 +103,13 @@ impl Startup {
             Phase::Forked => self.start_unless_forked(),
             Phase::Removed => self.start_unless_removed(),
             _ if self.is_first_start_after_restore() => self.start_restored(),
+            // Only a peer can tell a member that has moved from another member's old disk.
+            _ if !self.is_in_place()
+                && !self.is_alone()
+                && self.listed_responses().count() == 0 =>
+            {
+                self.wait(Wait::IdMismatch);
+            }
             _ => self.start_unless_contradicted(),
         }
     }

@@ -19,6 +19,7 @@ mod disk_lost;
 mod downgrade;
 mod etcd_operator;
 mod host_names;
+mod impostor;
 mod joining;
 mod large_store;
 mod load;

@@ -112,7 +112,7 @@ impl Integrity {
                 || node.shared.register.own().vote_floor().is_some();
         let skips = is_new_history && !node.shared.config.limits.reuses_revisions;
         let skip = skips.then(|| RevisionSkip::new(&node.shared.platform));
-        let marker = lineage.begin_with(LeaderTerm { term, index, nonce, is_forced: false }, skip);
+        let marker = lineage.begin(LeaderTerm { term, index, nonce, is_forced: false }, skip);
         if node.core.propose(marker).is_ok() {
             self.markers.pending.push(lineage);
         }

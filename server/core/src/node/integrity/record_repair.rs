@@ -52,10 +52,8 @@ pub(crate) async fn segment(
     };
     let (first, last) = (damage.first, damage.last);
     metrics.repairs.found(RepairMethod::RecordsFromPeer, clock.now());
-    fetch(&mut damage, &peers, &|to, names, bytes| {
-        shared.peers.ask_records(&shared.register.vouchers, to, names, bytes)
-    })
-    .await;
+    fetch(&mut damage, &peers, &|to, names, bytes| shared.peers.ask_records(to, names, bytes))
+        .await;
     let lacking = damage.lacking().len();
     if !storing(disk, move || store.mend(&damage)).await? {
         log!(

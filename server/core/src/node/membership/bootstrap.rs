@@ -1,30 +1,25 @@
 //! Decides whether a member with an empty WAL is new and may start, or has lost its disk.
 //!
 //! Such a member queries its peers before it votes or acknowledges entries. If a peer already knows the member, its
-//! disk was lost and it must not start as new. A new cluster starts when a quorum, including this member, has empty
-//! logs, because then nothing was ever committed. An initial member that starts late waits until every quorum that
+//! disk was lost and it must not start as new. A new cluster needs a quorum with empty logs, including this member,
+//! and startup by default also waits for the other founders. An initial member that starts late waits until every quorum that
 //! includes it also includes a peer that has responded.
 //!
 //! If the member ever voted or acknowledged an entry, one of those peers knows it: a new member first registers with
 //! its peers, until those that have recorded it durably form a quorum together with it.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 
 use crate::consensus::types::NodeId;
-use crate::identity::Identity;
 use crate::log::log;
-use crate::node::Fatal;
 use crate::node::handle::Shared;
-use crate::peer::{self, BootState, PeerHello, PeerStatus};
-use crate::platform::Platform;
-use crate::{planted, probe};
+use crate::peer::PeerStatus;
+use crate::planted;
 
 /// Delay between two rounds of requests.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -62,53 +57,6 @@ pub fn judge(members: usize, answers: &BTreeMap<NodeId, PeerStatus>) -> Verdict 
         return Verdict::Begin;
     }
     Verdict::Wait
-}
-
-/// Polls the peers until the member may start. Startup uses the same rule.
-///
-/// # Errors
-/// [`Fatal::DiskLost`] if a peer already knows the member.
-pub async fn ask(
-    platform: &Platform,
-    own: Identity,
-    peers: &BTreeMap<NodeId, SocketAddr>,
-) -> Result<(), Fatal> {
-    let own = PeerHello { identity: own, beginning: BootState::default() };
-    let mut answers = BTreeMap::new();
-    let mut silent = String::new();
-    for round in 0u32.. {
-        match judge(peers.len() + 1, &answers) {
-            Verdict::Begin => break,
-            Verdict::Known(peer) => {
-                probe!("wiped member does not bootstrap");
-                let life = answers[&peer].life;
-                return Err(Fatal::DiskLost { peer, life });
-            }
-            Verdict::Removed(by) => return Err(Fatal::Removed { by }),
-            Verdict::Wait if round % ROUNDS_PER_LOG_LINE == 1 => {
-                log!(
-                    info,
-                    answers = answers.len(),
-                    silent,
-                    "the log is empty: waiting for more members before the first start"
-                );
-            }
-            Verdict::Wait => {}
-        }
-        if round > 0 {
-            platform.clock.sleep(RETRY_DELAY).await;
-        }
-        let asked = peers
-            .iter()
-            .map(async |(&to, &addr)| (to, peer::ask_standing(platform, own, to, addr).await));
-        for (peer, answer) in join_all(asked).await {
-            match answer {
-                Ok(standing) => drop(answers.insert(peer, standing)),
-                Err(status) => silent = format!("member {peer:x}: {}", status.message()),
-            }
-        }
-    }
-    Ok(())
 }
 
 /// Registers a new member with its peers, and lets it take part in Raft once enough have recorded it durably.

@@ -41,7 +41,7 @@ fn history() -> (Vec<Entry>, Vec<Log>) {
     let written = published.with(|next| (next.writes, next.latest_write) = (1, next.index()));
     let restarted = written.with_life(OWNER.1, (boot(2), 0), true);
     let mut lineage = Lineage { origin: Lineage::EMPTY, ..Lineage::default() };
-    let marker = lineage.begin(elected.history.lineage.tenures[0]);
+    let marker = lineage.begin(elected.history.lineage.tenures[0], None);
     let command = |boot, sequence, body| {
         let header = Header::of(ProposalId { member: OWNER.1, boot, sequence });
         Payload::Command(Command { header, body }.encode())
