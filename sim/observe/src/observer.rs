@@ -213,14 +213,17 @@ impl Observer {
     /// Passes an event to the checks, and runs the work that they leave without the lock.
     fn check(&self, member: Member, event: Event<'_>) {
         let (at_ns, disks, mut first) = (self.0.environment.now_ns(), &self.0.environment.disk, 0);
-        loop {
-            let paused = self.state().rules.check_from(first, at_ns, member, event, disks);
-            let Some((work, next)) = paused else { return };
-            if let Some((rule, reason)) = work() {
-                self.state().rules.violations.push(Violation { rule, reason, at_ns });
+        // A member's job may raise the event, and a check may copy its whole disk.
+        mettle_world::memory::unmeasured(|| {
+            loop {
+                let paused = self.state().rules.check_from(first, at_ns, member, event, disks);
+                let Some((work, next)) = paused else { return };
+                if let Some((rule, reason)) = work() {
+                    self.state().rules.violations.push(Violation { rule, reason, at_ns });
+                }
+                first = next;
             }
-            first = next;
-        }
+        });
     }
 
     /// Records since which start a member that begins a new WAL has had none, if damage explains the loss.

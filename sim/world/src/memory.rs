@@ -68,3 +68,11 @@ pub fn measure(member: Member, job: impl FnOnce()) {
 pub fn take_peaks() -> BTreeMap<Member, usize> {
     PEAKS.take()
 }
+
+/// Runs `work` without counting what it allocates, which is the simulator's memory and not the member's.
+pub fn unmeasured<T>(work: impl FnOnce() -> T) -> T {
+    let before = LEVEL.get();
+    let result = work();
+    LEVEL.set(before);
+    result
+}

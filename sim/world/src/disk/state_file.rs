@@ -11,6 +11,7 @@ use super::file::FileId;
 use super::operation::{Caller, IoMode};
 use super::volume::Volume;
 use crate::clock::Now;
+use crate::memory::unmeasured;
 
 /// A file of a [`Volume`] for use in storage jobs. Its operations never wait.
 ///
@@ -82,16 +83,18 @@ impl mettle_platform::StateFile for StateFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.volume().set_len(self.caller(), self.file, len).result
+        unmeasured(|| self.volume().set_len(self.caller(), self.file, len).result)
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.volume().sync(self.caller(), self.file).result
+        unmeasured(|| self.volume().sync(self.caller(), self.file).result)
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        let bytes = Bytes::copy_from_slice(data);
-        self.volume().write(self.caller(), self.file, offset, bytes).result
+        unmeasured(|| {
+            let bytes = Bytes::copy_from_slice(data);
+            self.volume().write(self.caller(), self.file, offset, bytes).result
+        })
     }
 
     /// Writes zeros, which may or may not survive a power loss. Frees no space: disk usage is the sum of file lengths.
