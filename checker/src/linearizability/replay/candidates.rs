@@ -93,7 +93,9 @@ impl Replay<'_, '_> {
             for hole in self.ops.holes() {
                 let writers = self.watched(watch_evidence, hole).unwrap_or_default();
                 self.visit(writers.len());
-                writers.into_iter().for_each(|number| last[number as usize] = hole);
+                for number in writers {
+                    last[number as usize] = hole;
+                }
             }
             last
         });
