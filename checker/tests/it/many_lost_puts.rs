@@ -111,7 +111,7 @@ fn watched_after_a_gap(wrong_version: i64) -> Verdict {
     records.push(Record::watch_response(on(2), WatchResponse { events, ..response }));
     let read = Request::Range(RangeRequest { key: "z".into(), ..RangeRequest::default() });
     let answer = Response::Range(RangeResponse { header: Some(header), ..Default::default() });
-    records.push(Record::called(2 * LOST as u64, 0, 1, 30, read).ok(31, answer));
+    records.push(Record::called(2 * LOST as u64, 2 * LOST as u64, 1, 30, read).ok(31, answer));
     let origin = Origin { start_revision: Some(1), ..Origin::default() };
     check(&History { origin, records }, &Options { steps: 100_000, ..Options::default() }).verdict
 }

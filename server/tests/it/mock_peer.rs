@@ -120,7 +120,8 @@ async fn a_proxy_that_denies_everything_stops_no_member() {
     tokio::spawn(serve(listener, routes, clock.clone(), Settings::peer()));
     let members: Vec<_> = (0..2)
         .map(|n| {
-            let config = config(n, &peers, clients[n]);
+            let mut config = config(n, &peers, clients[n]);
+            config.limits.founds_with_quorum = true;
             tokio::spawn(server::run(config, platforms[n].clone(), std::future::pending()))
         })
         .collect();

@@ -150,6 +150,12 @@ async fn a_member_starts_from_an_earlier_recycled_wal_segment() {
 
 #[test]
 #[tokio::main(flavor = "current_thread")]
+async fn a_member_starts_from_a_directory_without_a_birth_stamp() {
+    starts_from("34267410-healthy").await;
+}
+
+#[test]
+#[tokio::main(flavor = "current_thread")]
 async fn an_earlier_state_keeps_its_users_and_permissions() {
     let dir = unpacked("85b08c60-auth");
     let member = Member::start(&dir, config(free_addr(), free_addr())).serving().await;

@@ -91,6 +91,7 @@ fn every_member_reports_a_shortage_of_copies() {
     cluster.kill(0);
     start(&mut cluster, 1, false);
     until(&cluster, 1, "get big --keys-only", "big");
+    assert_reported(&cluster, 1, "only one current copy", "mettle_single_copy");
     start(&mut cluster, 0, false);
     wait_until(|| cluster.log(1).contains("several current copies again")).unwrap();
     until(&cluster, 1, "put k after", "OK");
@@ -159,10 +160,10 @@ fn a_restored_arbiter_joins_only_members_with_the_same_backup() {
     cluster.restore_member(0, Binary::Mettled, &first, &[]);
     cluster.restore_member(1, Binary::Mettled, &second, &[]);
     cluster.restore_member(ARBITER, Binary::Mettled, &first, &["--arbiter"]);
-    start(&mut cluster, ARBITER, true);
+    cluster.start_member_with(ARBITER, &["--arbiter", "--found-with-quorum"]);
     start(&mut cluster, 1, false);
-    wait_until(|| cluster.log(1).contains("has diverged")).unwrap();
-    start(&mut cluster, 0, false);
+    wait_until(|| cluster.log(1).contains("waiting for all voters to be restored")).unwrap();
+    cluster.start_member_with(0, &["--found-with-quorum"]);
     until(&cluster, 0, "get k", "first");
     assert!(at(&cluster, 1, "--command-timeout=1s get k").contains("Error"));
 }

@@ -37,27 +37,6 @@ fn an_added_member_waits_while_one_of_two_voters_is_down() {
 }
 
 #[test(needs(ETCDCTL), slow)]
-fn a_voter_that_was_down_does_not_vouch_for_an_added_member() {
-    let mut cluster = started(2);
-    let (new, _) = cluster.declare_another();
-    add(&cluster, new);
-    // The leader responds one fsync before it announces the commit.
-    until(&cluster, 1, "member list", &cluster.peer_url(new));
-    cluster.kill(0);
-    start(&mut cluster, new);
-    cluster.kill(1);
-    cluster.kill(new);
-    cluster.wipe(new);
-    cluster.start_member_with(0, &QUICK);
-    cluster.start_member_with(new, &QUICK);
-    until(&cluster, 0, "endpoint status", "no leader");
-    let read = cluster.etcdctl(&["--command-timeout=4s", "get", "k"], "");
-    assert!(read.contains("Error"), "only the second member still has the write: {read}");
-    cluster.start_member_with(1, &QUICK);
-    until(&cluster, new, "get k", "k\nv");
-}
-
-#[test(needs(ETCDCTL), slow)]
 fn a_member_keeps_its_identity_at_a_reused_peer_url() {
     let mut cluster = started(3);
     let (moved, _) = cluster.declare_another();

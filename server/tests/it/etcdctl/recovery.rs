@@ -164,7 +164,8 @@ fn a_force_that_would_have_lost_a_write_does_not_apply_later() {
 
 #[test(needs(ETCDCTL), slow)]
 fn a_message_names_the_directories_that_its_remedy_moves() {
-    let mut cluster = Cluster::start_some(Binary::Mettled, 3, 2);
+    let mut cluster = Cluster::start_some(Binary::Mettled, 3, 0);
+    (0..2).for_each(|n| cluster.start_member(n));
     let wal_dir = cluster.path("wal-of-m3");
     cluster.start_member_with(2, &["--wal-dir", &wal_dir]);
     until(&cluster, 2, "put k v", "OK");
