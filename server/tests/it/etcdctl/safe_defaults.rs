@@ -24,6 +24,17 @@ fn a_restore_gives_no_revision_a_second_meaning() {
 }
 
 #[test(needs(ETCDCTL))]
+fn the_restore_of_an_empty_store_skips_revisions_too() {
+    let old = Cluster::start(Binary::Mettled, 1);
+    let file = old.path("backup.db");
+    old.etcdctl(&["snapshot", "save", &file], "");
+
+    let new = Cluster::restore(Binary::Mettled, 1, &file);
+    until(&new, 0, "put k new", "OK");
+    until(&new, 0, "get k --rev=2", "compacted");
+}
+
+#[test(needs(ETCDCTL))]
 fn the_only_voter_refuses_a_copy_of_its_directory_until_it_is_forced() {
     let mut cluster = Cluster::start(Binary::Mettled, 1);
     until(&cluster, 0, "put k old", "OK");

@@ -107,9 +107,8 @@ impl Integrity {
         }
         let (index, nonce) = (node.core.last_index() + 1, node.shared.platform.entropy.next_u64());
         let mut lineage = self.markers.last().clone();
-        let is_new_history =
-            self.markers.is_restored && lineage.is_restored() && lineage.tenures.is_empty()
-                || node.shared.register.own().vote_floor().is_some();
+        let is_new_history = self.markers.is_restored && lineage.tenures.is_empty()
+            || node.shared.register.own().vote_floor().is_some();
         let skips = is_new_history && !node.shared.config.limits.reuses_revisions;
         let skip = skips.then(|| RevisionSkip::new(&node.shared.platform));
         let marker = lineage.begin(LeaderTerm { term, index, nonce, is_forced: false }, skip);

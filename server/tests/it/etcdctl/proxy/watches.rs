@@ -120,7 +120,8 @@ async fn the_cache_notices_a_restore() {
         proxy.signal("-STOP");
         cluster.kill(0);
         cluster.wipe(0);
-        cluster.restore_member(0, Binary::Mettled, &backup, &[]);
+        // As on etcd, only the contents can reveal this restore.
+        cluster.restore_member(0, Binary::Mettled, &backup, &["--reuse-revisions"]);
         cluster.start_member(0);
         cluster.wait_until_serving();
         for line in writes {
