@@ -126,10 +126,12 @@ impl Recorder {
         self.state().revisions.compacted
     }
 
-    /// Returns the highest compact revision that a rejected read or a cancelled watch implies.
+    /// Returns the highest compact revision that a rejected read or a cancelled watch implies, or 0. Skipped revisions
+    /// get the error of a compaction without one, so they imply nothing.
     #[cfg(madsim)]
     pub(crate) fn reported_compaction(&self) -> i64 {
-        self.state().revisions.reported_compaction
+        let RevisionTracker { reported_compaction, skipped, .. } = self.state().revisions;
+        if reported_compaction > skipped { reported_compaction } else { 0 }
     }
 
     /// Records that auto-compaction may have removed the revisions before `revision`.
