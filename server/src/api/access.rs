@@ -186,9 +186,17 @@ impl Permit<'_> {
         S: Stream<Item = Result<T, Status>>,
         C: Fn(Access<'_>) -> Result<(), AuthError>,
     {
-        let (node, mut owner) = (self.node.clone(), self.owner());
+        let (node, credentials) = (self.node.clone(), self.credentials.clone());
+        let mut owner = self.owner();
         pieces.map(move |piece| {
-            owner.update(node.store().auth().policy());
+            let state = node.store().auth();
+            owner.update(state.policy());
+            // Nobody looked at the credentials if the download began while authentication was off.
+            if owner.lacks_credentials() {
+                let caller = credentials.identify(&node, &state).map_err(Refusal::from)?;
+                let policy = Arc::clone(state.policy());
+                owner = Owner::new(caller.user, credentials.token.is_some(), policy);
+            }
             owner.access().and_then(&check).map_err(Refusal::from)?;
             piece
         })
