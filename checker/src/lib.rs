@@ -27,7 +27,6 @@ mod case;
 pub mod changes;
 mod check;
 mod cluster_settings;
-mod compat;
 pub mod context;
 pub mod display;
 mod early_expiry;
@@ -67,11 +66,3 @@ pub use skipped::{Examination, Skipped};
 pub use verdict::{
     Check, Figures, Guarantee, Inconclusive, LINEARIZABILITY, Report, Verdict, Violation,
 };
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::Inconclusive as Doubt;
-#[doc(hidden)]
-pub use self::compat::{search, view};
-#[doc(hidden)]
-pub use self::display as words;

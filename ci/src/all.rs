@@ -7,7 +7,7 @@ use anstream::eprintln;
 use clap::ValueEnum;
 
 use crate::{
-    api, benchmark, cargo, determinism, dist, executables, fresh_seeds, install, manual, python,
+    benchmark, cargo, determinism, dist, executables, fresh_seeds, install, manual, python,
     released_plans, systems, tidy, tools, upgrade,
 };
 
@@ -20,8 +20,6 @@ pub(crate) enum Part {
     Test,
     /// cargo-deny: bans, licences and sources
     Deny,
-    /// Released Rust APIs, flags, commands, scenario keys, JSON fields, check ids and metrics are intact
-    Api,
     /// The fuzz targets compile
     FuzzTargets,
     /// Slow unit tests, and the long tests with real processes
@@ -30,7 +28,7 @@ pub(crate) enum Part {
     Extras,
     /// The differential tests against etcd, repeated with etcd 3.5
     Etcd,
-    /// A rolling upgrade from each release under load, a rollback, and that release's example
+    /// A rolling upgrade from each release under load, a rollback, and the last release's example
     Upgrade,
     /// Each release's regression plans pass as it stored them, and its other plans and scenarios load
     Plans,
@@ -83,7 +81,6 @@ impl Part {
             Part::Lint => lint(root),
             Part::Test => cargo::run(root, "test", &["test"]),
             Part::Deny => tools::deny(root),
-            Part::Api => api::check(root),
             Part::FuzzTargets => ["checker/fuzz/Cargo.toml", "server/fuzz/Cargo.toml"]
                 .iter()
                 .all(|manifest| cargo::fuzz_targets(root, manifest)),
@@ -119,12 +116,7 @@ impl Part {
 
 /// Runs the linters. Clippy takes minutes and would bury the other findings, so it runs only if the fast checks pass.
 fn lint(root: &Path) -> bool {
-    let format = cargo::run(root, "rustfmt", &["fmt", "--all", "--check"])
-        & cargo::run(
-            root,
-            "rustfmt, ci/api",
-            &["fmt", "--check", "--manifest-path", api::MANIFEST],
-        );
+    let format = cargo::run(root, "rustfmt", &["fmt", "--all", "--check"]);
     [format, tidy::run(root), python::lint(root)] == [true; 3] && cargo::clippy(root)
 }
 

@@ -1,7 +1,6 @@
 //! `cargo ci <action>`: every check of the project behind one command.
 
 mod all;
-mod api;
 mod benchmark;
 mod cargo;
 mod clients;

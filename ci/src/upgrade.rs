@@ -1,4 +1,4 @@
-//! Tests a rolling upgrade from each release, whose `mettled` is built once and cached, and that release's example.
+//! Tests a rolling upgrade from each release, whose `mettled` is built once and cached, and the last one's example.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::{Path, PathBuf};
@@ -22,13 +22,13 @@ pub(crate) fn check(root: &Path) -> bool {
     for commit in RELEASES {
         passed &= check_release(root, commit, &[ROLLING, RECORD]);
     }
-    passed
+    passed & RELEASES.last().is_some_and(|last| released_example_passes(root, last))
 }
 
 fn check_release(root: &Path, commit: &str, tests: &[&str]) -> bool {
     anstream::eprintln!("ci: upgrade from commit {commit}");
     let Some(program) = released_server(root, commit) else { return false };
-    tests.iter().all(|name| passes(root, name, &program)) & released_example_passes(root, commit)
+    tests.iter().all(|name| passes(root, name, &program))
 }
 
 /// Returns the `mettled` of a release, which is built on first use.

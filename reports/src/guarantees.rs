@@ -51,10 +51,6 @@ fn question(name: &str) -> String {
     crate::checks::meaning(name).map_or_else(own, str::to_owned)
 }
 
-// Aliases for former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::CheckResult as Examined;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -94,23 +94,7 @@ pub struct Options<'a> {
     pub excerpt: &'a [TimelineEvent],
 }
 
-/// Renders the report, ending with a newline. With `history`, evidence operations are described in full. Without it,
-/// only their record ids are listed.
-pub fn page(summary: &RunSummary, history: Option<&History>, screen: &Screen) -> String {
-    page_with_server(summary, None, history, screen)
-}
-
-/// Like [`page`], with a row for `server`, which describes the tested executable.
-pub fn page_with_server(
-    summary: &RunSummary,
-    server: Option<&str>,
-    history: Option<&History>,
-    screen: &Screen,
-) -> String {
-    render(summary, &Options { server, history, ..Options::default() }, screen)
-}
-
-/// Renders the report with the given options, ending with a newline.
+/// Renders the report, ending with a newline. Without a history, it lists only the record ids of the evidence.
 pub fn render(summary: &RunSummary, options: &Options<'_>, screen: &Screen) -> String {
     let Options { server, history, verbose, excerpt } = *options;
     let mut page = Page { text: String::new(), screen };

@@ -269,9 +269,3 @@ impl Verdict {
         text
     }
 }
-
-// Aliases for former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::Status as Word;
-#[doc(hidden)]
-pub use self::TimelineEvent as Moment;

@@ -5,15 +5,11 @@ use std::path::{Path, PathBuf};
 
 use crate::error::{LoadError, nearest};
 use crate::reader::Layers;
-use crate::retired;
 use crate::scenario::{CheckScript, Scenario, name_of, read, text_of};
 use crate::settings::MEMBERS_MAX;
 
 /// The directory of the shipped scenarios, relative to the workspace root.
 pub const FOLDER: &str = crate::file::FOLDER;
-
-/// An alias for a scenario directory, and the directory that it refers to.
-const RENAMED: (&str, &str) = ("planted/by-hand", "planted/reference");
 
 /// Returns all scenario files under a directory, sorted by path.
 pub fn below(folder: &Path) -> Result<Vec<PathBuf>, LoadError> {
@@ -55,12 +51,7 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), LoadError> {
 
 /// Resolves a path or scenario name to existing files under `root`. See [`Catalog::find`].
 pub fn find(root: &Path, word: &str) -> Result<Vec<PathBuf>, LoadError> {
-    Catalog { root, built_in: &[] }.files(word)
-}
-
-/// Returns the present name of the scenario, if [`Catalog::find`] returned `path` for a former name.
-pub fn renamed_to(path: &Path) -> Option<String> {
-    retired::scenario(path).filter(|_| !path.exists()).as_deref().map(name_of)
+    Catalog { root, built_in: &[] }.find(word)
 }
 
 /// The scenarios and plans that a command can name: files on disk, and files built into the binary.
@@ -87,19 +78,7 @@ impl<'a> Catalog<'a> {
     }
 
     /// Resolves a path, or a name such as `faults/standard` or `faults`, to scenario files.
-    ///
-    /// A former name resolves to the former path, which the catalog can read, so reports keep the requested name.
     pub fn find(self, word: &str) -> Result<Vec<PathBuf>, LoadError> {
-        let (mut files, requested) = (self.files(word)?, Path::new(word).with_extension("toml"));
-        if let [file] = &mut files[..]
-            && retired::scenario(&requested).is_some_and(|renamed| file.ends_with(renamed))
-        {
-            file.set_file_name(requested.file_name().unwrap_or_default());
-        }
-        Ok(files)
-    }
-
-    fn files(self, word: &str) -> Result<Vec<PathBuf>, LoadError> {
         let unreadable = |reason| Err(LoadError::Unreadable { file: word.to_owned(), reason });
         let path = Path::new(word);
         if path.is_file() {
@@ -114,12 +93,8 @@ impl<'a> Catalog<'a> {
         }
         let all = self.all().unwrap_or_default();
         let all: Vec<&Path> = all.iter().map(PathBuf::as_path).collect();
-        let names = [word.to_owned(), word.replace(RENAMED.0, RENAMED.1)];
-        if let Some(found) = names.iter().map(|name| named(name, &all)).find(|it| !it.is_empty()) {
-            return Ok(found);
-        }
-        if let Some(Ok(found)) = retired::scenario(path).map(|it| self.files(&it.to_string_lossy()))
-        {
+        let found = named(word, &all);
+        if !found.is_empty() {
             return Ok(found);
         }
         unreadable(match suggestion(word, &all) {
@@ -173,10 +148,7 @@ impl<'a> Catalog<'a> {
     }
 
     fn built_in(self, path: &Path) -> Option<&'a str> {
-        let text = match self.built_in.iter().find(|(known, _)| Path::new(known) == path) {
-            Some(&(_, text)) => text,
-            None => self.built_in(&retired::scenario(path)?)?,
-        };
+        let (_, text) = *self.built_in.iter().find(|(known, _)| Path::new(known) == path)?;
         (!path.exists()).then_some(text)
     }
 }
@@ -237,23 +209,10 @@ mod tests {
         for word in ["x/one", "x", "x/", "scenarios/x", one] {
             assert_eq!(catalog.find(word).unwrap(), [Path::new(one)], "{word}");
         }
-        assert_eq!(catalog.find("planted/by-hand/two").unwrap(), [Path::new(two)]);
+        assert_eq!(catalog.find("planted/reference/two").unwrap(), [Path::new(two)]);
         assert!(catalog.find("x/onw").unwrap_err().to_string().contains(one));
         assert_eq!(catalog.load(Path::new(one), &[], &[]).unwrap().name, "x/one");
         assert_eq!(catalog.read(Path::new("scenarios/x/plan.json")).unwrap(), "{}");
-    }
-
-    #[test]
-    fn a_renamed_scenario_has_the_requested_name() {
-        let built_in =
-            [("scenarios/swarm/tiny-queues.toml", "title = 't'\nwhy = 'w'\n[cluster]\n")];
-        let catalog = Catalog { root: Path::new("/no/such/directory"), built_in: &built_in };
-        for name in ["swarm/tight", "swarm/tiny-queues"] {
-            for word in [name.to_owned(), format!("scenarios/{name}.toml")] {
-                let files = catalog.find(&word).unwrap();
-                assert_eq!(catalog.load(&files[0], &[], &[]).unwrap().name, name);
-            }
-        }
     }
 
     #[test]

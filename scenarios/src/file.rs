@@ -20,8 +20,7 @@ pub fn is_plan(path: &Path) -> bool {
 /// Reads a file, and rejects one above its size limit. If the length is known, it does so without reading.
 pub fn read(path: &Path) -> io::Result<Vec<u8>> {
     let limit = if is_plan(path) { PLAN_BYTES_MAX } else { SCENARIO_BYTES_MAX };
-    let file = File::open(path)
-        .or_else(|error| crate::retired::scenario(path).map_or(Err(error), File::open))?;
+    let file = File::open(path)?;
     let mut bytes = Vec::new();
     let fits = file.metadata()?.len() <= limit
         && file.take(limit + 1).read_to_end(&mut bytes)? as u64 <= limit;

@@ -25,7 +25,6 @@ pub mod system;
 pub mod tape;
 pub mod time;
 
-mod compat;
 mod error;
 mod loader;
 mod reader;
@@ -37,12 +36,6 @@ pub use loader::Loader;
 pub use plan::Plan;
 pub use scenario::{FIXED_SEEDS, Scenario, load, load_judged, name_of, parse, schema};
 pub use template::template;
-
-// Aliases for former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::Diagnostic as Complaint;
-#[doc(hidden)]
-pub use self::catalog as shelf;
 
 #[cfg(test)]
 mod tests;

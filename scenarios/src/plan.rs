@@ -21,20 +21,16 @@ use serde_json::Value;
 use crate::LoadError;
 use crate::directed::DirectedTest;
 use crate::error::{Diagnostic, excerpt};
-use crate::fault::{ClockFault, Fault, Group, ProcessFault, Start, Target, Task, Trigger};
-use crate::retired;
-use crate::settings::{LimitSettings, MEMBERS_MAX, ServiceSettings};
-use crate::tape::Tape;
-
-// Former paths, kept for compatibility.
-#[doc(hidden)]
-pub use crate::{
-    planted::{Bug, Plant, UnknownBug},
-    settings::{
-        ClusterSettings, DiskSettings, Floor, Latency, NetworkSettings, OpWeights, Traffic,
-    },
-    time::{MILLISECOND, SECOND},
+use crate::fault::{
+    ClockFault, Fault, Group, NamedAction, ProcessFault, Start, Target, Task, Trigger,
 };
+use crate::planted::Plant;
+use crate::retired;
+use crate::settings::{
+    ClusterSettings, DiskSettings, Floor, LimitSettings, MEMBERS_MAX, NetworkSettings,
+    ServiceSettings, Traffic,
+};
+use crate::tape::Tape;
 
 /// The format version of a plan that lists every setting.
 pub const VERSION: u32 = 1;
@@ -339,6 +335,20 @@ impl PlannedFault {
     /// Returns the event that the fault waits for, if any.
     pub fn trigger(&self) -> Option<&Trigger> {
         self.start.as_ref()?.after.as_ref()
+    }
+
+    /// Returns the values of a declared action's parameters. Panics for a fault that has a variant of its own.
+    pub fn arguments(&self) -> &NamedAction<u64> {
+        let Fault::Named(action) = &self.fault else {
+            panic!("`{}` has no declaration", self.fault.word())
+        };
+        action
+    }
+
+    /// Returns the steps that the plan lists for a declared action, or `None` if the run draws them.
+    pub fn steps(&self) -> Option<Vec<mettle_kinds::Step>> {
+        let Fault::Named(action) = &self.fault else { return None };
+        action.steps.clone()
     }
 
     /// Returns a copy for display, which has the [names](crate::probes) of its probes instead of their ids.

@@ -12,9 +12,10 @@ use std::path::Path;
 
 use crate::directed::Selection;
 use crate::error::{Diagnostic, LoadError};
-use crate::fault::ScenarioContext;
+use crate::fault::{FaultRule, ScenarioContext};
 use crate::number::Number;
 use crate::reader::{Keys, Layers, Section, Source, TOP_LEVEL};
+use crate::settings::FloorRule;
 use crate::settings::{
     Cluster, ClusterSettings, DiskSettings, LimitSettings, MEMBERS_MAX, NetworkSettings,
     ServiceSettings, Traffic, TrafficTable,
@@ -26,16 +27,6 @@ use crate::time::Draw;
 #[cfg(test)]
 pub(crate) use schema::keys;
 pub use schema::schema;
-
-// Former paths, kept for compatibility.
-#[doc(hidden)]
-pub use crate::{fault::FaultRule, settings::FloorRule};
-#[doc(hidden)]
-pub type DiskDraw = DiskSettings<Draw>;
-#[doc(hidden)]
-pub type LatencyDraw = crate::settings::Latency<Draw>;
-#[doc(hidden)]
-pub type TrafficDraw = Traffic<Draw>;
 
 /// The number of seeds that a scenario lists for `cargo ci all scenarios`.
 pub const FIXED_SEEDS: usize = 3;

@@ -67,14 +67,29 @@ settings! {
         /// Whether half of the drawn `sync_error` faults have `cache = "dropped"`, which today's Linux does not do.
         /// For `mettled`, they always have.
         dropped_cache: bool = flag(false),
+        /// Chance in 1000 that a run has `access`, unless `[traffic]` sets that key.
+        access_permille: u32 = permille(0),
+        /// Chance in 1000 that a run has three regions, unless `[network]` sets a round trip. Its election timeout,
+        /// deadline and latency limits grow to fit.
+        regions_permille: u32 = permille(0),
+        /// Chance in 1000 that a run has up to three further maintenance actions, whatever `only` lists. Half of
+        /// these runs start with fewer voters.
+        maintenance_permille: u32 = permille(0),
+        /// Chance in 1000 that a run brings about one or two rare states of a member, holds each open with `stall_task`,
+        /// and aims a `request_burst` at it, whatever `only` lists. These runs also get `hold_window` faults, and some
+        /// the directed test `invalid_member_changes`. Above 0, a swarm with `aimed` faults also disturbs recoveries.
+        held_permille: u32 = permille(0),
+        /// Chance in 1000 that a `recovery_drill` follows a run, whatever `only` lists.
+        drill_permille: u32 = permille(0),
+        /// Chance in 1000 that a run has the traffic of `kubernetes` from its start, whatever `only` lists.
+        kubernetes_permille: u32 = permille(0),
     }
 }
 
 impl Swarm {
     pub(crate) fn read(keys: &mut Keys<'_>) -> Result<Swarm, LoadError> {
         let words = fault::words();
-        let mut swarm = Swarm::read_keys(keys)?;
-        swarm.read_features(keys)?;
+        let swarm = Swarm::read_keys(keys)?;
         let is_left = |word: &&str| swarm.draws(word);
         match keys.written() {
             Some(section) if !words.iter().any(is_left) => Err(section

@@ -239,10 +239,6 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-// Aliases for former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::StepPurpose as Aim;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -278,10 +278,6 @@ pub struct FlagError {
     why: String,
 }
 
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::ParsedFlags as Started;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -26,19 +26,14 @@ pub mod format1;
 #[cfg(not(madsim))]
 pub mod process;
 pub mod proxy;
-mod reexports;
 pub mod server;
 #[cfg(not(madsim))]
 pub mod snapshot_command;
 #[cfg(not(madsim))]
 pub mod wal_dir;
 
-pub use mettle_core::{planted, probe, threshold};
-pub use reexports::{
-    apply, auth, command, config, consensus, histogram, identity, limits, mvcc, node, peer,
-    platform, transport, wal, watch,
+// For the tests, the fuzz targets and the simulator.
+pub use mettle_core::{
+    apply, auth, command, config, consensus, identity, limits, mvcc, node, peer, planted, platform,
+    probe, threshold, transport, wal, watch,
 };
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::histogram as times;

@@ -23,7 +23,6 @@ mod real {
     use std::sync::Arc;
     use std::time::Duration;
 
-    use mettle_core::internal::FatalInternals as _;
     use mettle_core::remedy::Remedy;
     use mettle_server::flags::{self, Flags, ParsedFlags, StartError};
     use mettle_server::node::Fatal;

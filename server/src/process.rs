@@ -11,7 +11,3 @@ pub mod panics;
 pub mod runtime;
 pub mod signals;
 pub mod systemd;
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::signals as stop;

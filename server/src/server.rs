@@ -27,7 +27,6 @@ use futures_util::future::maybe_done;
 use mettle_core::auth::AuthConfig;
 use mettle_core::config::Config;
 use mettle_core::consensus::{self, types::NodeId};
-use mettle_core::internal::{BallastInternals as _, EventLoopInternals as _, HandleInternals as _};
 use mettle_core::limits::DRAIN_TIMEOUT;
 use mettle_core::listener::serve;
 use mettle_core::node::event::Event;
@@ -69,7 +68,7 @@ pub async fn run(
     platform: Platform,
     stop: impl Future<Output = ()>,
 ) -> Result<(), Fatal> {
-    run_and_tell(config, platform, stop, None).await
+    run_with_access(config, AccessConfig::default(), platform, stop, None).await
 }
 
 /// A readiness notification, such as for systemd.
@@ -82,20 +81,7 @@ pub struct ReadyNotifier {
     pub patience: Duration,
 }
 
-/// Like [`run`], and notifies `listening` when the member is ready to serve.
-///
-/// # Errors
-/// As [`run`].
-pub async fn run_and_tell(
-    config: Config,
-    platform: Platform,
-    stop: impl Future<Output = ()>,
-    listening: Option<ReadyNotifier>,
-) -> Result<(), Fatal> {
-    run_with_access(config, AccessConfig::default(), platform, stop, listening).await
-}
-
-/// Like [`run_and_tell`], with settings for authentication and plain HTTP.
+/// Like [`run`], with settings for authentication and plain HTTP. Notifies `listening` when the member is ready.
 ///
 /// # Errors
 /// As [`run`].
@@ -331,7 +317,3 @@ fn in_flight(wanted: usize, outbox: usize) -> usize {
     }
     wanted.min(outbox.div_ceil(2))
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::ReadyNotifier as Listening;

@@ -8,7 +8,6 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 
 use bytes::Bytes;
-use mettle_core::internal::MemberKindInternals as _;
 use mettle_core::node::storage::snapshot::{STATE_FILE, STATE_FILE_NEW};
 use mettle_core::node::{Fatal, storage::ballast};
 use mettle_core::platform::{Platform, real};
@@ -113,11 +112,6 @@ pub fn run(
         }
         _ => Err(USAGE.to_owned()),
     }
-}
-
-/// Returns whether the directory holds etcd's data and no WAL of this server.
-pub fn is_of_etcd(data_dir: &Path) -> bool {
-    data_dir.join(MEMBER).is_dir() && !has_log(data_dir)
 }
 
 /// Looks for segments, because the WAL directory alone may be just a mount point or the symlink from `--wal-dir`.

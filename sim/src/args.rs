@@ -13,8 +13,8 @@ use mettle_sweep::Seeds;
 pub(crate) use real::RealArgs;
 pub(crate) use sweep::SweepArgs;
 
-use crate::host::{ClientNumber, Host};
-use crate::member::Member;
+use mettle_world::host::{ClientNumber, Host};
+use mettle_world::member::Member;
 
 /// Arguments of `run`
 #[derive(Args, Debug)]
@@ -141,7 +141,7 @@ pub(crate) struct LogArgs {
     /// List all that was not checked, and print the servers' log on stderr: simulated time, member, level, module, event
     #[arg(long)]
     pub(crate) verbose: bool,
-    /// Print the log lines that match this filter, such as mettle_server::consensus=trace,h2=debug
+    /// Print the log lines that match this filter, such as mettle_core::consensus=trace,h2=debug
     #[arg(long, value_name = "FILTER", conflicts_with = "verbose")]
     log: Option<String>,
 }
@@ -149,7 +149,7 @@ pub(crate) struct LogArgs {
 impl LogArgs {
     /// Returns the tracing filter, or `None` if no log was requested.
     pub(crate) fn filter(&self) -> Option<String> {
-        let default = self.verbose.then(|| "mettle_server=debug".to_owned());
+        let default = self.verbose.then(|| "mettle_server=debug,mettle_core=debug".to_owned());
         self.log.clone().or(default)
     }
 }
@@ -185,7 +185,7 @@ pub(crate) struct ReplayArgs {
     /// Report directory written by `run`, `sweep` or `shrink`
     pub(crate) report_dir: PathBuf,
     /// With --before-violation: stop before the violation of this check, such as linearizability
-    #[arg(long = "check", alias = "checker", value_name = "NAME", value_parser = check)]
+    #[arg(long = "check", value_name = "NAME", value_parser = check)]
     #[arg(requires = "before_violation")]
     pub(crate) checker: Option<String>,
     /// Print one JSON object on stdout, and all other output on stderr
@@ -233,7 +233,7 @@ pub(crate) struct ShrinkArgs {
     #[arg(value_name = "REPORT_DIR_OR_PLAN")]
     pub(crate) plan: PathBuf,
     /// Preserve the violation of this check, such as linearizability [default: the first violation]
-    #[arg(long = "check", alias = "checker", value_name = "NAME", value_parser = check)]
+    #[arg(long = "check", value_name = "NAME", value_parser = check)]
     pub(crate) checker: Option<String>,
     /// Number of parallel runs [default: one per core]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1024))]
@@ -264,7 +264,7 @@ pub(crate) struct WhyArgs {
     pub(crate) report_dir: PathBuf,
     /// Analyze the violation of this check, such as linearizability [default: the violation that the run was shrunk
     /// for, or else the first one]
-    #[arg(long = "check", alias = "checker", value_name = "NAME", value_parser = check)]
+    #[arg(long = "check", value_name = "NAME", value_parser = check)]
     pub(crate) checker: Option<String>,
     /// Time limit; when it expires, a partial result is printed
     #[arg(long, value_name = "SECONDS", default_value_t = 110)]
@@ -358,7 +358,7 @@ pub(crate) struct PlantedArgs {
     #[arg(long, requires = "starts", conflicts_with = "scenario")]
     pub(crate) record: bool,
     /// Run the saved plans instead: each must fail with its bug and pass without it
-    #[arg(long = "saved", alias = "kept", conflicts_with_all = ["starts", "without_clean"])]
+    #[arg(long = "saved", conflicts_with_all = ["starts", "without_clean"])]
     pub(crate) kept: bool,
     /// Replace each stale saved plan, with another seed or with the result of a new search
     #[arg(long, requires = "kept")]

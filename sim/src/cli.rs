@@ -19,13 +19,10 @@ use crate::args::{
 };
 use crate::console::{Console, warn};
 use crate::custom::Custom;
+use crate::error::EXIT_HARNESS;
 use crate::error::HarnessError;
 use crate::parent::Program;
 use crate::{child, command, sabotage};
-
-// Former paths, kept for compatibility.
-#[doc(hidden)]
-pub use crate::error::EXIT_HARNESS;
 
 /// Footer of the top-level help.
 const AFTER_HELP: &str = "\
@@ -286,21 +283,6 @@ mod tests {
             assert!(page.contains(usage), "{page}");
         }
         assert_eq!(code(&["run", "x", "--plant", "R2@m1", "--plant", "C1", "--json"]), None);
-    }
-
-    #[test]
-    fn renamed_flags_accept_both_names() {
-        for flag in ["--check", "--checker"] {
-            assert_eq!(code(&["shrink", "x", flag, "session"]), None);
-            assert_eq!(code(&["why", "x", flag, "session"]), None);
-            assert_eq!(code(&["replay", "x", "--before-violation", flag, "session"]), None);
-        }
-        for flag in ["--checkpoint", "--keep"] {
-            assert_eq!(code(&["sweep", "x", "--seeds", "1..5", flag, "file"]), None);
-        }
-        for flag in ["--saved", "--kept"] {
-            assert_eq!(code(&["planted", flag, "--renew"]), None);
-        }
     }
 
     #[test]

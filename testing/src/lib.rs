@@ -20,13 +20,11 @@
 //!
 //! Write an async test as `#[test]` above `#[tokio::main]`. `#[tokio::test]` would never run, so tidy rejects it.
 
-mod benchmark;
 pub mod needs;
 pub mod transcript;
 
 use std::process::ExitCode;
 
-pub use benchmark::run_benchmark;
 #[doc(hidden)]
 pub use inventory;
 pub use libtest_mimic::Failed;

@@ -29,25 +29,6 @@ pub(crate) fn each<'a>(
     }
 }
 
-/// Returns the rows of `input` with the given ids.
-pub fn rows_of(input: &Input, placed: &[(i64, u64)], ids: &[u64]) -> Vec<Row> {
-    match input {
-        Input::KeySpace(history) => records(history, placed, ids),
-        Input::Register(operations) => {
-            let own = operations.iter().filter(|logged| ids.contains(&logged.line));
-            own.map(register).collect()
-        }
-        Input::Registers(operations) => {
-            let own = operations.iter().filter(|(_, logged)| ids.contains(&logged.line));
-            own.map(|(key, logged)| registers(key, logged)).collect()
-        }
-        Input::Strings(operations) => {
-            let own = operations.iter().filter(|(_, logged)| ids.contains(&logged.line));
-            own.map(|(key, logged)| strings(key, logged)).collect()
-        }
-    }
-}
-
 /// Returns the rows of `recording` with the given ids.
 pub fn evidence(recording: &Recording, placed: &[(i64, u64)], ids: &[u64]) -> Vec<Row> {
     match recording {

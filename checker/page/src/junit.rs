@@ -49,12 +49,9 @@ pub struct Problem {
 }
 
 /// Returns the complete XML document. Each suite records the `build` that produced it.
-pub fn document(name: &str, build: &str, suites: &[Suite]) -> String {
-    document_with_output(name, build, suites, &|_| None)
-}
-
-/// Like [`document`], with the text that `output` returns for a case as its `system-out`.
-pub fn document_with_output(
+///
+/// The text that `output` returns for a case becomes its `system-out`.
+pub fn document(
     name: &str,
     build: &str,
     suites: &[Suite],

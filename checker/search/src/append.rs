@@ -290,9 +290,3 @@ impl Lookahead<Text> for PrefixLookahead {
         (!open).then_some(next)
     }
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::AppendMismatch as Others;
-#[doc(hidden)]
-pub use self::ReadValue as Seen;

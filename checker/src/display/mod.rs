@@ -22,10 +22,6 @@ pub(crate) use request::{event, key_value};
 pub use response::{answer, describe_answer, revision};
 pub use wrap::{fitted, folded};
 
-// Former paths, kept for compatibility.
-#[doc(hidden)]
-pub use self::describe_answer as told;
-
 /// The maximum number of keys or events to list; the rest are only counted.
 const NAMED: usize = 4;
 /// The maximum number of characters shown of a key or value.

@@ -85,11 +85,3 @@ pub use write::Writer;
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::PlainResponse as PlainAnswer;
-#[doc(hidden)]
-pub use self::RpcError as ErrorAnswer;
-#[doc(hidden)]
-pub use self::memory as weight;

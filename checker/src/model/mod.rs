@@ -32,7 +32,3 @@ pub use read::{View, holds};
 pub use span::Span;
 pub use store::{Change, Store, Version};
 pub use validate::{Invalid, Validity, validate};
-
-// Former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::FieldValue as Told;

@@ -14,7 +14,6 @@ mod client_faults;
 mod connection_resets;
 mod elections;
 mod exemption;
-mod fault_span;
 mod latency;
 mod partitioned_reads;
 mod pending;
@@ -32,7 +31,6 @@ use std::ops::Range;
 use crate::history::Record;
 
 pub use exemption::{Cause, Exemption, Impact, Scope};
-pub use fault_span::{FaultSpan, ServedRun, Strikes, service};
 
 /// Check name: every operation on a healthy, recovered quorum gets a definite response.
 pub const ANSWERED: &str = "service.answered";
@@ -190,21 +188,12 @@ pub struct Availability {
     pub steady: Vec<(u64, Range<u64>)>,
 }
 
-/// Runs the availability checks.
-pub fn check(run: &Run<'_>) -> Availability {
-    check_with_voters(run, &[(0, (1..=run.members).collect())], None)
-}
-
-/// Like [`check`], if not all members vote. `voters` has each set of voters with its start time (ns), in order.
+/// Runs the availability checks. `voters` has each set of voters with its start time (ns), in order.
 ///
 /// Another member, such as a read replica, must serve while it is healthy and connected to the healthy quorum. Member 0
 /// stands for a proxy or a library, which must find such a member. An `arbiter` transfers the leadership whenever it
 /// is elected.
-pub fn check_with_voters(
-    given: &Run<'_>,
-    voters: &[(u64, Vec<u64>)],
-    arbiter: Option<u64>,
-) -> Availability {
+pub fn check(given: &Run<'_>, voters: &[(u64, Vec<u64>)], arbiter: Option<u64>) -> Availability {
     let leaders = without_obsolete(given.leaders);
     let run = &Run { leaders: &leaders, ..*given };
     let windows = windows::windows(run, voters);

@@ -29,12 +29,16 @@ fn settings() -> ServiceSettings {
     }
 }
 
+fn check_three_voters(run: &Run<'_>) -> Availability {
+    check(run, &[(0, vec![1, 2, 3])], None)
+}
+
 /// A builder for a 60 s run of three members.
 #[derive(Default)]
 struct RunBuilder {
     records: Vec<Record>,
     calls: BTreeMap<u64, Call>,
-    faults: Vec<FaultSpan>,
+    faults: Vec<Exemption>,
     leaders: Vec<LeaderChange>,
     candidacies: Option<Vec<Candidacy>>,
 }
@@ -111,22 +115,22 @@ impl RunBuilder {
     }
 
     fn fault(&mut self, what: &str, group: &[u64], rest: &[u64], held_ms: Range<u64>) {
-        self.faults.push(FaultSpan {
-            what: what.to_owned(),
-            group: group.to_vec(),
-            rest: rest.to_vec(),
-            strikes: Strikes::Members,
-            degrades: what.starts_with("slow") || what.starts_with("move_leader"),
-            breaks: what.starts_with("reset"),
-            hands_over: what.starts_with("move_leader"),
-            start_ns: held_ms.start * MS,
-            end_ns: held_ms.end * MS,
+        let impact = match what.split([' ', '_']).next() {
+            Some("move") => Impact::Transfer,
+            Some("slow") => Impact::Slowdown,
+            Some("reset") => Impact::Reset,
+            _ => Impact::Outage,
+        };
+        self.faults.push(Exemption {
+            scope: Scope::links(group.to_vec(), rest.to_vec()),
+            interval: held_ms.start * MS..held_ms.end * MS,
+            cause: Cause { what: what.to_owned(), impact, fault: None },
         });
     }
 
-    fn fault_of_clients(&mut self, strikes: Strikes, group: &[u64], held_ms: Range<u64>) {
-        self.fault("client fault", group, &[], held_ms);
-        self.faults.last_mut().expect("the fault was just added").strikes = strikes;
+    fn fault_of_clients(&mut self, scope: Scope, held_ms: Range<u64>) {
+        self.fault("client fault", &[], &[], held_ms);
+        self.faults.last_mut().expect("the fault was just added").scope = scope;
     }
 
     fn leader(&mut self, member: u64, at_ms: u64) {
@@ -135,16 +139,17 @@ impl RunBuilder {
     }
 
     fn checks(&self) -> Vec<ServiceCheck> {
-        service(&ServedRun {
+        check_three_voters(&Run {
             records: &self.records,
             calls: &self.calls,
             members: 3,
-            faults: &self.faults,
+            exemptions: &self.faults,
             leaders: &self.leaders,
             candidacies: self.candidacies.as_deref(),
             end_ns: 60_000 * MS,
             settings: settings(),
         })
+        .checks
     }
 
     /// Returns the names of the violated checks.
@@ -191,7 +196,7 @@ fn an_indirect_client_gets_time_to_leave_each_failed_member() {
         run.fault("pause of m3", &[3], &[], 10_000..40_000);
         run.lost(0, at_ms, at_ms + 10);
         assert_eq!(run.broken(), broken);
-        run.fault_of_clients(Strikes::Clients, &[0], 16_000..19_000);
+        run.fault_of_clients(Scope::Clients(vec![0]), 16_000..19_000);
         assert_eq!(run.broken(), [""; 0]);
         run.lost(1, at_ms, at_ms + 10);
         assert_eq!(run.broken(), [ANSWERED]);
@@ -305,7 +310,7 @@ fn late_rejection_needs_a_fault() {
 fn client_fault_exempts_only_targeted_calls() {
     let with = |tell: &dyn Fn(&mut RunBuilder)| {
         let mut run = healthy_run();
-        run.fault_of_clients(Strikes::Calls, &[2], 20_000..40_000);
+        run.fault_of_clients(Scope::Calls(vec![2]), 20_000..40_000);
         tell(&mut run);
         run.broken()
     };
@@ -319,13 +324,14 @@ fn client_fault_exempts_only_targeted_calls() {
 
 #[test]
 fn stream_fault_exempts_streams_but_not_calls() {
-    for strikes in [Strikes::Streams, Strikes::Clients] {
+    for (scope, calls) in
+        [(Scope::Streams(vec![2]), &[ANSWERED][..]), (Scope::Clients(vec![2]), &[])]
+    {
         let mut run = healthy_run();
-        run.fault_of_clients(strikes, &[2], 20_000..40_000);
+        run.fault_of_clients(scope, 20_000..40_000);
         run.stream_over(2, 30_000, Some("broken"));
         assert_eq!(run.broken(), [""; 0]);
         run.lost(2, 30_000, 32_000);
-        let calls: &[&str] = if strikes == Strikes::Streams { &[ANSWERED] } else { &[] };
         assert_eq!(run.broken(), calls);
     }
 }
@@ -334,7 +340,7 @@ fn stream_fault_exempts_streams_but_not_calls() {
 fn client_fault_allows_no_extra_election() {
     let mut run = healthy_run();
     run.fault("kill of m1", &[1], &[], 29_000..29_500);
-    run.fault_of_clients(Strikes::Clients, &[1, 2, 3], 28_000..33_000);
+    run.fault_of_clients(Scope::Clients(vec![1, 2, 3]), 28_000..33_000);
     run.leader(2, 30_000);
     run.leader(3, 31_000);
     assert_eq!(run.broken(), [""; 0]);
@@ -464,7 +470,7 @@ fn the_exempt_share_counts_the_start_the_fault_and_the_recovery() {
     let share = |exemptions: &[Exemption]| {
         let (calls, leaders) = (&BTreeMap::new(), &[LeaderChange { at_ns: 0, member: 1, term: 2 }]);
         let (end_ns, settings) = (100_000 * MS, settings());
-        check(&Run {
+        check_three_voters(&Run {
             records: &[],
             calls,
             members: 3,
@@ -482,5 +488,4 @@ fn the_exempt_share_counts_the_start_the_fault_and_the_recovery() {
     };
     assert_eq!(share(&[kill(vec![1, 2])]), 450, "no quorum for 35 s, and 5 s to recover");
     assert_eq!(share(&[kill(vec![2])]), 250, "5 s at each of three edges, and one member for 30 s");
-    assert_eq!(Exemption::from(&FaultSpan::from(&kill(vec![2]))), kill(vec![2]));
 }

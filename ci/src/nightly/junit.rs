@@ -48,6 +48,7 @@ pub(super) fn text(nightly: &NightlyRun) -> String {
         &name,
         nightly.night.commit.as_deref().unwrap_or("unknown commit"),
         &[Suite { name: name.clone(), cases }],
+        &|_| None,
     )
 }
 

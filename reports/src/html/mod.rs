@@ -30,19 +30,8 @@ pub enum PageAddition {
     Shrunk,
 }
 
-/// Renders the page as HTML.
+/// Renders the page as HTML, with events and periods that the history does not show.
 pub fn page(
-    plan: &Plan,
-    history: &History,
-    verdict: &Verdict,
-    timeline: &Timeline,
-    commands: &Commands,
-) -> String {
-    annotated_page(plan, history, verdict, timeline, commands, &[])
-}
-
-/// Renders the page with events and periods that the history does not show.
-pub fn annotated_page(
     plan: &Plan,
     history: &History,
     verdict: &Verdict,
@@ -70,18 +59,7 @@ pub fn annotated_page(
     page.render()
 }
 
-/// Renders the page of a system other than etcd, whose operations the caller has formatted as `rows`.
-pub fn page_of_rows(
-    plan: &Plan,
-    rows: Vec<Row>,
-    verdict: &Verdict,
-    timeline: &Timeline,
-    commands: &Commands,
-) -> String {
-    detailed_page_of_rows(plan, rows, verdict, timeline, commands, &Details::default())
-}
-
-/// The optional parts of [`detailed_page_of_rows`].
+/// The optional parts of [`page_of_rows`].
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Details {
@@ -102,8 +80,8 @@ pub struct Details {
     pub excerpt: Vec<TimelineEvent>,
 }
 
-/// Like [`page_of_rows`], with further details.
-pub fn detailed_page_of_rows(
+/// Renders the page of a system other than etcd, whose operations the caller has formatted as `rows`.
+pub fn page_of_rows(
     plan: &Plan,
     rows: Vec<Row>,
     verdict: &Verdict,
@@ -142,7 +120,3 @@ pub fn learns(page: &str, lesson: PageAddition, learnt: &impl Serialize) -> Opti
     };
     mettle_page::filled(page, place, learnt)
 }
-
-// Aliases for former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::PageAddition as Lesson;

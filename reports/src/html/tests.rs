@@ -29,7 +29,7 @@ fn with(placed: Vec<(i64, u64)>) -> String {
         ..Timeline::default()
     };
     let commands = Commands { again: "cargo sim run x.json".to_owned(), ..Commands::default() };
-    page(&plan(), &history(), &broken().verdict, &timeline, &commands)
+    page(&plan(), &history(), &broken().verdict, &timeline, &commands, &[])
 }
 
 #[test]
@@ -147,7 +147,7 @@ fn annotations_and_unchecked_periods_reach_the_page() {
     verdict.notes[0].records = vec![2, 5];
     let login =
         super::Annotation::new(crate::timeline::Topic::Login, Some(2), 5..9, "</script>".into());
-    let page = super::annotated_page(
+    let page = super::page(
         &plan(),
         &history(),
         &verdict,
@@ -171,7 +171,7 @@ fn the_page_opens_on_the_calls_before_a_finding_after_the_history() {
     verdict.course =
         vec![crate::verdict::TimelineEvent { at_ns: call.from_ns, words, record: None }];
     let (timeline, commands) = (Timeline::default(), Commands::default());
-    let page = super::annotated_page(&plan(), &history(), &verdict, &timeline, &commands, &[call]);
+    let page = super::page(&plan(), &history(), &verdict, &timeline, &commands, &[call]);
     let run = &data(&page)["run"];
     assert_eq!(run["focus_ns"], serde_json::json!({ "start": 18_000_000, "end": 32_000_000 }));
     assert_eq!(run["courses"][&verdict.findings[0].checker][0]["words"], verdict.course[0].words);

@@ -154,7 +154,10 @@ fn excuses_are_counted_in_a_run_and_summed_in_a_sweep() {
     let mut run = fixture::passed();
     run.verdict.seen.insert("excuse full_disk".to_owned(), 2);
     let screen = crate::text::Screen { palette: crate::text::Palette::plain(), width: 80 };
-    assert!(crate::text::page(&run, None, &screen).contains("full_disk ×2"));
+    assert!(
+        crate::text::render(&run, &crate::text::Options::default(), &screen)
+            .contains("full_disk ×2")
+    );
     assert_eq!(serde_json::to_value(run.line()).unwrap()["excuses"]["full_disk"], 2);
     let mut coverage = Coverage::default();
     coverage.add(&run.verdict);

@@ -3,7 +3,7 @@
 
 use expect_test::expect;
 
-use super::{Options, Palette, Screen, one_line, page, page_with_server, render};
+use super::{Options, Palette, Screen, one_line, render};
 use crate::fixture::{broken, history, passed};
 use crate::verdict::{
     AVAILABILITY_REQUESTS, CHECKED_OPERATIONS, Finding, HISTORY_SKIPS, LEADER_CHANGES, Status,
@@ -84,7 +84,8 @@ fn a_promise_without_a_case_is_not_tested() {
 #[test]
 fn the_server_is_the_first_row() {
     for summary in [passed(), broken()] {
-        let page = page_with_server(&summary, Some("etcd"), None, &PLAIN);
+        let page =
+            render(&summary, &Options { server: Some("etcd"), ..Options::default() }, &PLAIN);
         assert_eq!(page.lines().nth(1), Some("  server     etcd"));
     }
 }
@@ -210,4 +211,12 @@ fn every_verdict_says_what_was_not_checked() {
         assert!(text.contains("\n  not checked 12.0 s to 14.5 s: two epochs\n"), "{text}");
         assert!(!text.contains("not_checked"), "{text}");
     }
+}
+
+fn page(
+    summary: &crate::summary::RunSummary,
+    history: Option<&mettle_checker::history::History>,
+    screen: &Screen,
+) -> String {
+    render(summary, &Options { history, ..Options::default() }, screen)
 }

@@ -11,9 +11,6 @@ use super::{Family, Fault, Kind, NamedAction, named, words};
 
 impl Serialize for Fault {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        if let Some(action) = self.named_action() {
-            return serializer.collect_map(action.to_fields());
-        }
         match self {
             Fault::Network(fault) => fault.serialize(serializer),
             Fault::Cut(fault) => fault.serialize(serializer),
@@ -25,6 +22,7 @@ impl Serialize for Fault {
             Fault::Client(fault) => fault.serialize(serializer),
             Fault::Operator(act) => act.serialize(serializer),
             Fault::Maintenance(action) => action.serialize(serializer),
+            Fault::Named(action) => serializer.collect_map(action.to_fields()),
         }
     }
 }
@@ -34,7 +32,7 @@ impl<'de> Deserialize<'de> for Fault {
         let (Named(family, kind), fields) = deserializer.deserialize_map(Fields)?;
         if let Some(declaration) = kind.declaration {
             let action = NamedAction::from_fields(declaration, fields);
-            return action.map(Fault::from).map_err(D::Error::custom);
+            return action.map(Fault::Named).map_err(D::Error::custom);
         }
         let fault = (family.parse)(Json::Object(fields.clone())).map_err(D::Error::custom)?;
         match unread(family, &fields) {

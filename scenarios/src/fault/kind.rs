@@ -101,7 +101,7 @@ impl Kind {
     /// Reads the fault's parameters. The keys that this function reads are the only valid ones.
     pub(crate) fn read(&self, keys: &mut Keys<'_>) -> Result<Fault<Draw>, LoadError> {
         match self.declaration {
-            Some(declaration) => NamedAction::read(declaration, keys).map(Fault::from),
+            Some(declaration) => NamedAction::read(declaration, keys).map(Fault::Named),
             None => (self.read)(keys),
         }
     }

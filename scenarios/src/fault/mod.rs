@@ -1,8 +1,8 @@
 //! The fault catalog: every fault that can be injected, with its name, parameters and targets.
 //!
 //! Each family has one file, with an enum of its faults and a [`Kind`] for each: name, parameters, needs, valid
-//! targets, default duration and impact. The enums are released, so a newer action has only a declaration: see
-//! [`Fault::registered`]. [`all`] lists both, including the actions that the harness declares if the program links it.
+//! targets, default duration and impact. Other actions have only a declaration: see [`Fault::Named`].
+//! [`all`] lists both, including the actions that the harness declares if the program links it.
 //!
 //! A scenario holds a [`Fault<Draw>`](Fault), whose values may be ranges. A plan holds a [`Fault`], whose values are
 //! fixed. The target and the schedule are in the enclosing [`FaultRule`] or
@@ -39,7 +39,7 @@ pub use link::{Between, LinkFault};
 pub use maintenance::{ClusterFlags, Maintenance};
 pub use mettle_kinds::released::is_switch;
 pub use mettle_kinds::{FaultImpact, Group, UnknownGroup};
-pub(crate) use named_action::NamedAction;
+pub use named_action::NamedAction;
 pub use network::{NetworkFault, Reset};
 pub use operator::OperatorAction;
 pub use page::page;
@@ -83,6 +83,8 @@ pub enum Fault<T: Value = u64> {
     Operator(OperatorAction),
     /// An operator action on machines, flags or data directories.
     Maintenance(Maintenance),
+    /// An action that has a declaration instead of a variant.
+    Named(NamedAction<T::Number>),
 }
 
 /// All fault families, in the order in which errors and documentation list them.
@@ -106,19 +108,17 @@ impl<T: Value> Fault<T> {
             Fault::Network(fault) => fault.kind(),
             Fault::Cut(fault) => fault.kind(),
             Fault::Link(fault) => fault.kind(),
-            Fault::Process(fault) => self.registered().unwrap_or_else(|| fault.kind()),
+            Fault::Process(fault) => fault.kind(),
             Fault::Disk(fault) => fault.kind(),
             Fault::Image(fault) => fault.kind(),
             Fault::Clock(fault) => fault.kind(),
             Fault::Client(fault) => fault.kind(),
             Fault::Operator(act) => act.kind(),
             Fault::Maintenance(action) => action.kind(),
+            Fault::Named(action) => {
+                named(action.declaration.name).expect("every declaration has a kind").1
+            }
         }
-    }
-
-    /// Returns the kind of an action that has no variant of its own. Check this before you match on the variants.
-    pub fn registered(&self) -> Option<&'static Kind> {
-        named(self.named_action()?.declaration.name).map(|(_, kind)| kind)
     }
 
     /// Returns whether the fault counts as data damage, which the fault budget limits to a minority of members. A
@@ -169,7 +169,7 @@ impl<T: Value> Fault<T> {
     /// Returns the probe at which the fault crashes a member, if any.
     pub fn probe(&self) -> Option<&str> {
         match self {
-            Fault::Process(fault) if self.registered().is_none() => fault.probe(),
+            Fault::Process(fault) => fault.probe(),
             _ => None,
         }
     }
@@ -178,9 +178,6 @@ impl<T: Value> Fault<T> {
 impl Fault<Draw> {
     /// Picks concrete values. Times are drawn from `random`, and each number from its key's own stream in `keyed`.
     pub fn draw(&self, random: &mut impl Random, keyed: &mut impl Keyed) -> Fault {
-        if let Some(action) = self.named_action() {
-            return action.draw(random, keyed).into();
-        }
         match self {
             Fault::Network(fault) => Fault::Network(fault.draw(random, keyed)),
             Fault::Cut(fault) => Fault::Cut(fault.draw(random)),
@@ -192,6 +189,7 @@ impl Fault<Draw> {
             Fault::Client(fault) => Fault::Client(fault.draw(random)),
             Fault::Operator(act) => Fault::Operator(*act),
             Fault::Maintenance(action) => Fault::Maintenance(*action),
+            Fault::Named(action) => Fault::Named(action.draw(random, keyed)),
         }
     }
 }
@@ -236,13 +234,3 @@ pub fn named(word: &str) -> Option<(&'static Family, &'static Kind)> {
 pub fn words() -> Vec<&'static str> {
     all().map(|(_, kind)| kind.word).collect()
 }
-
-// Aliases for former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::FaultImpact as Hinders;
-#[doc(hidden)]
-pub use self::OperatorAction as OperatorAct;
-#[doc(hidden)]
-pub use self::ProcessState as Meanwhile;
-#[doc(hidden)]
-pub use crate::settings::{Keep, Unsynced};

@@ -4,6 +4,7 @@ use mettle_kinds::{Declaration, Domain, Parameter, STEPS_KEY, STEPS_MAX, Step};
 use serde::de::{Deserialize as _, Error as _};
 use serde_json::{Error, Map, Value as Json};
 
+use super::Fault;
 use crate::error::LoadError;
 use crate::number::{Number, Spread};
 use crate::reader::Keys;
@@ -11,7 +12,8 @@ use crate::settings::{Keyed, Random};
 use crate::time::Draw;
 
 /// A declared action with the values of its parameters: a [`Number`] each in a scenario, and a `u64` in a plan.
-pub(crate) struct NamedAction<V> {
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedAction<V> {
     pub(crate) declaration: &'static Declaration,
     /// One for each parameter. A time is in ns, a boolean is 0 or 1, and a choice is an index.
     pub(crate) values: Vec<V>,
@@ -46,14 +48,52 @@ impl NamedAction<Number> {
             steps: self.steps.clone(),
         }
     }
+}
 
-    /// Returns the JSON fields of a plan's action, whose values are fixed.
+impl<V> NamedAction<V> {
+    fn arguments(&self) -> impl Iterator<Item = (&Parameter, &V)> {
+        self.declaration.parameters.iter().zip(&self.values)
+    }
+}
+
+impl From<NamedAction<Number>> for Fault<Draw> {
+    fn from(action: NamedAction<Number>) -> Fault<Draw> {
+        Fault::Named(action)
+    }
+}
+
+impl NamedAction<u64> {
+    /// Returns an integer, or a time in ns. Panics if the action does not have the parameter.
+    pub fn number(&self, parameter: &Parameter) -> u64 {
+        let found = self.arguments().find(|(own, _)| own.key == parameter.key);
+        *found.unwrap_or_else(|| panic!("the action has no `{}`", parameter.key)).1
+    }
+
+    /// Returns a boolean.
+    pub fn flag(&self, parameter: &Parameter) -> bool {
+        self.number(parameter) != 0
+    }
+
+    /// Returns the chosen string.
+    pub fn choice(&self, parameter: &Parameter) -> &'static str {
+        let Domain::Choice(names) = parameter.domain else {
+            panic!("`{}` is no choice", parameter.key)
+        };
+        names[self.number(parameter) as usize]
+    }
+
+    /// Returns the most calls that the action has in flight.
+    pub fn concurrent_calls(&self) -> u16 {
+        self.declaration.concurrent_calls
+    }
+
+    /// Returns the JSON fields of a plan's action.
     pub(super) fn to_fields(&self) -> Vec<(String, Json)> {
         let fields = self.arguments().map(|(parameter, value)| {
             let value = match parameter.domain {
-                Domain::Number { .. } | Domain::Time { .. } => value.least().into(),
-                Domain::Flag { .. } => (value.least() != 0).into(),
-                Domain::Choice(names) => names.get(value.least() as usize).copied().into(),
+                Domain::Number { .. } | Domain::Time { .. } => (*value).into(),
+                Domain::Flag { .. } => (*value != 0).into(),
+                Domain::Choice(names) => names.get(*value as usize).copied().into(),
             };
             (parameter.field(), value)
         });
@@ -64,12 +104,6 @@ impl NamedAction<Number> {
         [kind].into_iter().chain(fields).chain(steps).collect()
     }
 
-    fn arguments(&self) -> impl Iterator<Item = (&Parameter, &Number)> {
-        self.declaration.parameters.iter().zip(&self.values)
-    }
-}
-
-impl NamedAction<u64> {
     /// Parses the JSON fields of a plan's action. The plan checks the ranges of numbers.
     pub(super) fn from_fields(
         declaration: &'static Declaration,

@@ -178,11 +178,7 @@ fn locate(file: &Path, name: &Path) -> PathBuf {
     let name = name.with_added_extension("toml");
     let mut nearby =
         file.ancestors().skip(1).filter(|it| it.ends_with(FOLDER)).map(|it| it.join(&name));
-    let path = nearby.find(|path| path.is_file()).unwrap_or_else(|| Path::new(FOLDER).join(&name));
-    match crate::retired::scenario(&name) {
-        Some(renamed) if !path.is_file() => locate(file, &renamed.with_extension("")),
-        _ => path,
-    }
+    nearby.find(|path| path.is_file()).unwrap_or_else(|| Path::new(FOLDER).join(&name))
 }
 
 /// Adds the keys of `base` that `table` lacks. `weights` is one value, because a weight that it omits is 0.

@@ -6,13 +6,12 @@ use super::fault_rules::{repeated, rule};
 use super::{LONGEST_REPEATED, Swarm, draw};
 use crate::error::LoadError;
 use crate::fault::{self, FaultRule, Group, Target};
-use crate::reader::{Keys, Section};
+use crate::reader::Section;
 use crate::settings::{Random as _, Sources};
 use crate::time::Draw;
 
 /// A feature that each seed draws independently of the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Feature {
     /// Authentication, with the workloads for permissions and locks.
     Access,
@@ -28,53 +27,17 @@ pub enum Feature {
     Kubernetes,
 }
 
-/// The key and the description of each feature, in the order of [`Feature`].
-const KEYS: [(&str, &str); 6] = [
-    (
-        "access_permille",
-        "Chance in 1000 that a run has `access`, unless `[traffic]` sets that key.",
-    ),
-    (
-        "regions_permille",
-        "Chance in 1000 that a run has three regions, unless `[network]` sets a round trip. Its election timeout, \
-         deadline and latency limits grow to fit.",
-    ),
-    (
-        "maintenance_permille",
-        "Chance in 1000 that a run has up to three further maintenance actions, whatever `only` lists. Half of \
-         these runs start with fewer voters.",
-    ),
-    (
-        "held_permille",
-        "Chance in 1000 that a run brings about one or two rare states of a member, holds each open with `stall_task`, \
-         and aims a `request_burst` at it, whatever `only` lists. These runs also get `hold_window` faults, and some \
-         the directed test `invalid_member_changes`. Above 0, a swarm with `aimed` faults also disturbs recoveries.",
-    ),
-    (
-        "drill_permille",
-        "Chance in 1000 that a `recovery_drill` follows a run, whatever `only` lists.",
-    ),
-    (
-        "kubernetes_permille",
-        "Chance in 1000 that a run has the traffic of `kubernetes` from its start, whatever `only` lists.",
-    ),
-];
-
 impl Swarm {
-    /// Reads the chances of the features.
-    pub(super) fn read_features(&mut self, keys: &mut Keys<'_>) -> Result<(), LoadError> {
-        for (key, description) in KEYS {
-            let permille = keys.permille(key, 0)?;
-            keys.describe(key, description);
-            self.set_chance(key, permille);
-        }
-        Ok(())
-    }
-
     /// Returns the chance in 1000 that a seed adds the feature.
     pub fn permille(&self, feature: Feature) -> u64 {
-        let (key, _) = KEYS[feature as usize];
-        self.chance(key)
+        u64::from(match feature {
+            Feature::Access => self.access_permille,
+            Feature::Regions => self.regions_permille,
+            Feature::Maintenance => self.maintenance_permille,
+            Feature::HeldStates => self.held_permille,
+            Feature::Drill => self.drill_permille,
+            Feature::Kubernetes => self.kubernetes_permille,
+        })
     }
 
     /// Returns whether this seed adds the feature.
@@ -84,15 +47,16 @@ impl Swarm {
 
     /// Stops drawing the features that the scenario turns on or off for all runs.
     pub(crate) fn defer_to_fixed_features(&mut self, root: &Section<'_>) -> Result<(), LoadError> {
-        for (feature, table, fixed) in [
-            (Feature::Access, "traffic", "access"),
-            (Feature::Regions, "network", "round_trip_ab"),
-            (Feature::Regions, "network", "round_trip_ac"),
-            (Feature::Regions, "network", "round_trip_bc"),
+        let regions = ["round_trip_ab", "round_trip_ac", "round_trip_bc"];
+        for (key, permille, table, keys) in [
+            ("access_permille", &mut self.access_permille, "traffic", &["access"][..]),
+            ("regions_permille", &mut self.regions_permille, "network", &regions),
         ] {
-            let (key, _) = KEYS[feature as usize];
-            if root.section(table, table)?.is_some_and(|it| it.has(fixed)) {
-                self.set_chance(key, 0);
+            let section = root.section(table, table)?;
+            if let Some(fixed) =
+                keys.iter().find(|key| section.as_ref().is_some_and(|it| it.has(key)))
+            {
+                *permille = 0;
                 if let Some(swarm) = root.section("swarm", "[swarm]")?.filter(|it| it.sets(key)) {
                     let problem =
                         format!("`{key}` has no effect, because [{table}] sets `{fixed}`");

@@ -37,8 +37,7 @@ impl Swarm {
     /// Randomly omits operation types and edge cases.
     fn weights(&self, all: &OpWeights, sources: &impl Sources) -> OpWeights {
         let omits = |purpose, ordinal| self.leaves_out(&mut sources.source(purpose, ordinal));
-        let plain = all.clone().with_edge_cases(false);
-        let mut kept = plain.clone();
+        let mut kept = OpWeights { edge_cases: false, ..all.clone() };
         for (weight, ordinal) in kept.each().into_iter().zip(0..) {
             if omits("swarm operation", ordinal) {
                 *weight = 0;
@@ -50,9 +49,9 @@ impl Swarm {
         }
         // Edge cases go with `odd`. They vary all other operations, so it takes two draws to omit them.
         let omits_odd = is_empty || omits("swarm operation", ODD);
-        if !all.has_edge_cases() || omits_odd && omits("swarm edge cases", 0) {
+        if !all.edge_cases || omits_odd && omits("swarm edge cases", 0) {
             return kept;
         }
-        OpWeights { odd: plain.odd, ..kept }.with_edge_cases(true)
+        OpWeights { odd: all.odd, edge_cases: true, ..kept }
     }
 }

@@ -173,9 +173,7 @@ impl<S: Sources> Rounds<'_, S> {
                 self.shorten(rule);
                 return false;
             }
-            (Fault::Process(ProcessFault::CrashAt { probe, .. }), _)
-                if rule.fault.registered().is_none() =>
-            {
+            (Fault::Process(ProcessFault::CrashAt { probe, .. }), _) => {
                 Trigger::Probe(probe.clone())
             }
             (_, Some(trigger)) => trigger.clone(),
@@ -186,9 +184,7 @@ impl<S: Sources> Rounds<'_, S> {
             return false;
         }
         let Some((trigger, needs)) = self.possible(trigger, ordinal) else { return false };
-        if rule.fault.registered().is_none()
-            && let Fault::Process(ProcessFault::CrashAt { probe, .. }) = &mut rule.fault
-        {
+        if let Fault::Process(ProcessFault::CrashAt { probe, .. }) = &mut rule.fault {
             trigger.probe().unwrap_or_default().clone_into(probe);
         }
         if rule.after.is_some() {
@@ -205,9 +201,7 @@ impl<S: Sources> Rounds<'_, S> {
 
     /// Keeps a fault from lasting into the next rounds.
     fn shorten(&self, rule: &mut FaultRule) {
-        let is_declared = rule.fault.registered().is_some();
         let time = match &mut rule.fault {
-            _ if is_declared => &mut rule.lasts,
             // The duration of these is the time for which they wait.
             Fault::Process(ProcessFault::StallTask { stall_ns, .. }) => stall_ns,
             Fault::Process(ProcessFault::CrashAt { .. } | ProcessFault::CrashPoint { .. }) => {

@@ -376,7 +376,7 @@ fn an_operation_that_a_plan_does_not_name_has_weight_0() {
 fn only_their_own_key_turns_on_edge_cases() {
     for (text, is_on) in [(r#"{"odd": 10}"#, false), (r#"{"odd": 10, "edge_cases": true}"#, true)] {
         let read: OpWeights = serde_json::from_str(text).unwrap();
-        assert_eq!((read.has_edge_cases(), read.total()), (is_on, 10));
+        assert_eq!((read.edge_cases, read.total()), (is_on, 10));
         let written = serde_json::to_value(&read).unwrap();
         assert_eq!(written["odd"], 10);
         assert_eq!(written.get("edge_cases").is_some(), is_on);

@@ -164,13 +164,3 @@ impl Body {
         }
     }
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::CommandDecodeError as ImageError;
-#[doc(hidden)]
-pub use self::CorruptAlarm as Corruption;
-#[doc(hidden)]
-pub use self::DigestReport as Statement;
-#[doc(hidden)]
-pub use self::LeaseVersion as LeaseMark;

@@ -214,7 +214,7 @@ impl Config {
     }
 
     /// Returns the id of an initial member with these peer URLs, ignoring trailing slashes.
-    pub(crate) fn founder_id(&self, peer_urls: &[String]) -> u64 {
+    pub fn founder_id(&self, peer_urls: &[String]) -> u64 {
         let mut urls: Vec<_> = peer_urls.iter().map(|url| url.trim_end_matches('/')).collect();
         urls.sort_unstable();
         first_8(Sha1::new().chain_update(urls.concat()).chain_update(&self.initial_cluster_token))

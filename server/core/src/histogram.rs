@@ -57,7 +57,7 @@ impl<const FIRST: u64, const N: usize> Distribution<FIRST, N> {
 /// etcd `server/storage/wal/metrics.go`: 14 buckets, starting at 1 ms.
 #[derive(Debug, Default)]
 pub struct Histogram {
-    pub(crate) distribution: Distribution<1000, 14>,
+    pub distribution: Distribution<1000, 14>,
 }
 
 impl Histogram {
@@ -77,10 +77,6 @@ impl Histogram {
         (sum, count)
     }
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::Histogram as Times;
 
 #[cfg(test)]
 mod tests {

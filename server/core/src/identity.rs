@@ -53,7 +53,3 @@ impl std::fmt::Display for Identity {
         write!(f, "member {:x} of cluster {:x}", self.member_id, self.cluster_id)
     }
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::BootId as Life;

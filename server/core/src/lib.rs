@@ -1,6 +1,6 @@
 //! The parts of `mettled` that every write passes through: Raft, the WAL, the store, watches and the peer protocol.
 //!
-//! This crate exists only for `mettle-server`, which has the public API. It is apart so that the simulated build can
+//! This crate exists only for `mettle-server`. It is apart so that the simulated build can
 //! optimise it alone. For the same reason its busy tasks are boxed here: a future is compiled in the crate that boxes
 //! it.
 #![doc(hidden)]
@@ -8,16 +8,13 @@
 pub mod apply;
 pub mod auth;
 pub mod command;
-mod compat;
 pub mod config;
 pub mod consensus;
 mod encoding;
 pub mod histogram;
 pub mod identity;
-pub mod internal;
 pub mod limits;
 pub mod listener;
-mod log;
 pub mod meters;
 pub mod mvcc;
 pub mod node;

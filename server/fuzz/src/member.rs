@@ -84,7 +84,7 @@ impl Member {
         let listening = server::ReadyNotifier { tell, patience: CALL_TIMEOUT };
         let running: JoinHandle<()> = runtime.spawn(async move {
             let ended =
-                server::run_and_tell(config, platform, std::future::pending(), Some(listening))
+                server::run_with_access(config, Default::default(), platform, std::future::pending(), Some(listening))
                     .await;
             panic!("the member exited: {ended:?}");
         });

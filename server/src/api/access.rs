@@ -19,7 +19,6 @@ use http::header::{AUTHORIZATION, HeaderMap, HeaderName, HeaderValue};
 use mettle_api::Call;
 use mettle_core::auth::{Access, AuthState, Caller, Owner, Policy};
 use mettle_core::command::{AuthChange, AuthError, Body, Proposable, Rejected};
-use mettle_core::internal::MemberKindInternals as _;
 use mettle_core::node::Handle;
 use mettle_core::platform::TlsSession;
 use tonic::{Request, Status};

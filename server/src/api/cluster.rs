@@ -7,7 +7,6 @@ use mettle_api::etcdserverpb::cluster_server;
 use mettle_api::{Call, etcdserverpb as pb};
 use mettle_core::command::{MemberChangeKind, MemberRecord};
 use mettle_core::config::{Config, peer_addr};
-use mettle_core::internal::{HandleInternals as _, MemberKindInternals as _};
 use mettle_core::node::Handle;
 use tonic::{Request, Response, Status};
 

@@ -7,7 +7,6 @@ use mettle_api::health::health_check_response::ServingStatus;
 use mettle_api::health::{
     HealthCheckRequest, HealthCheckResponse, HealthListRequest, HealthListResponse, health_server,
 };
-use mettle_core::internal::MemberKindInternals as _;
 use mettle_core::node::Handle;
 use tokio::sync::watch::Receiver;
 use tokio_stream::{Stream, StreamExt as _};

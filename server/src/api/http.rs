@@ -12,7 +12,6 @@ use axum::routing::any;
 use http::header::CONTENT_TYPE;
 use http::{Method, StatusCode, Uri};
 use mettle_core::command::{KeyRange, RangeRequest};
-use mettle_core::internal::{HandleInternals as _, MemberKindInternals as _};
 use mettle_core::node::Handle;
 use mettle_core::platform::timeout;
 

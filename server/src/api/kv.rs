@@ -9,7 +9,6 @@ use mettle_api::{Call, etcdserverpb as pb};
 use mettle_core::command::{
     CompactRequest, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
-use mettle_core::internal::HandleInternals as _;
 use mettle_core::meters::Operation;
 use mettle_core::node::Handle;
 use mettle_core::wire::IntoProto;

@@ -9,7 +9,6 @@ use futures_util::TryStreamExt as _;
 use mettle_api::etcdserverpb::lease_server;
 use mettle_api::{Call, etcdserverpb as pb};
 use mettle_core::command::{AuthError, LeaseGrant, LeaseRevoke};
-use mettle_core::internal::HandleInternals as _;
 use mettle_core::node::Handle;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};

@@ -8,7 +8,6 @@ use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use mettle_api::etcdserverpb::maintenance_server;
 use mettle_api::{Call, etcdserverpb as pb};
 use mettle_core::command::{Alarm, CorruptAlarm};
-use mettle_core::internal::HandleInternals as _;
 use mettle_core::node::Handle;
 use tonic::{Request, Response, Status};
 

@@ -16,7 +16,6 @@ mod repairs;
 mod requests;
 mod storage;
 
-use mettle_core::internal::{HandleInternals as _, PeerCountersInternals as _};
 use mettle_core::node::Handle;
 use mettle_core::node::metrics::Metrics;
 use mettle_core::peer::PeerCounters;

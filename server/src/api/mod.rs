@@ -245,13 +245,3 @@ fn no_page() -> Response<Body> {
 fn service(path: &str) -> &str {
     path.trim_start_matches('/').split('/').next().unwrap_or_default()
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::KvFastPath as ShortWay;
-#[doc(hidden)]
-pub use self::MetricsService as Pages;
-#[doc(hidden)]
-pub use self::ProtocolFilter as Only;
-#[doc(hidden)]
-pub const ETCD_VERSION: &str = versions::SERVER;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use mettle_api::etcdserverpb::ResponseHeader;
-use mettle_core::internal::HandleInternals as _;
 use mettle_core::mvcc::{ApplyResult, Store, StoreError};
 use mettle_core::node::event::Event;
 use mettle_core::node::{Handle, NodeStatus};

@@ -10,7 +10,6 @@ use std::time::Duration;
 
 use http::Response;
 use http_body_util::BodyExt as _;
-use mettle_core::internal::HandleInternals as _;
 use mettle_core::limits::RESPONSE_BYTES_MAX;
 use mettle_core::node::Handle;
 use mettle_core::peer::BytePermit;

@@ -21,7 +21,6 @@ use mettle_api::etcdserverpb::watch_request::RequestUnion;
 use mettle_api::etcdserverpb::watch_server::{self, WatchServer};
 use mettle_api::{Call, etcdserverpb as pb};
 use mettle_core::auth::Owner;
-use mettle_core::internal::{HandleInternals as _, HubInternals as _};
 use mettle_core::node::Handle;
 use mettle_core::platform::BoxFuture;
 use mettle_core::watch::{Hub, NO_WATCHER, StreamId, WatchBody, WatchRejected, WatchResponse};

@@ -50,7 +50,3 @@ fn revision_key(revision: Revision, is_deletion: bool) -> Vec<u8> {
     key.extend(is_deletion.then_some(b't'));
     key
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::SkippedChecks as Waived;

@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use mettle_core::config::{Config, InitialMember, Retention, is_socket, peer_addr, place, resolve};
 use mettle_core::consensus::MemberKind;
-use mettle_core::internal::MemberKindInternals as _;
 use mettle_core::limits::{Limits, StoreLimits};
 
 use super::addresses::{address, addresses, in_url};

@@ -11,9 +11,6 @@ use std::time::{Duration, Instant};
 use mettle_core::config::{Config, host};
 use mettle_core::consensus::types::{HardState, Index, SafetyViolation};
 use mettle_core::identity::{BootId, Identity};
-use mettle_core::internal::{
-    HandleInternals as _, PeerListenerInternals as _, RepairsInternals as _,
-};
 use mettle_core::mvcc::Store;
 use mettle_core::node::integrity::repair_stats::RepairMethod;
 use mettle_core::node::membership::initial_members::founders;

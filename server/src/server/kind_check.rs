@@ -4,7 +4,6 @@ use mettle_core::command::{Attributes, Body, Command};
 use mettle_core::config::Config;
 use mettle_core::consensus::types::{Entry, NodeId, Payload};
 use mettle_core::identity::Identity;
-use mettle_core::internal::StoreInternals as _;
 use mettle_core::limits::StoreLimits;
 use mettle_core::mvcc::Store;
 use mettle_core::node::storage::snapshot;

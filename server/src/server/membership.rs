@@ -2,7 +2,6 @@
 
 use mettle_core::command::{Command, MemberChange, MemberChangeKind, MemberRecord, ProposalId};
 use mettle_core::consensus::types::{Entry, Index, Payload};
-use mettle_core::internal::ClusterInternals as _;
 use mettle_core::mvcc::{Members, Store};
 
 /// Returns the current and the removed members, after the changes in `log` that `store` has not applied. Both are

@@ -8,7 +8,6 @@ use mettle_core::config::{Config, ConfigError};
 use mettle_core::consensus::OriginSource;
 use mettle_core::consensus::types::{AppendBatch, AppendToken, Entry, HardState, Payload};
 use mettle_core::identity::{BootId, Identity};
-use mettle_core::internal::{MemberKindInternals as _, StoreInternals as _};
 use mettle_core::limits::StoreLimits;
 use mettle_core::mvcc::{AppliedMark, Store, StoreError};
 use mettle_core::node::Fatal;

@@ -7,14 +7,10 @@ use mettle_core::command::MemberRecord;
 use mettle_core::config::Config;
 use mettle_core::consensus::types::NodeId;
 use mettle_core::identity::Identity;
-use mettle_core::internal::{
-    EventLoopInternals as _, HandleInternals as _, PeersInternals as _, StoreInternals as _,
-    WalInternals as _,
-};
 use mettle_core::limits::{DRAIN_TIMEOUT, LEASES_ASKED_MAX};
 use mettle_core::listener::serve_with_drain;
 use mettle_core::meters::Meters;
-use mettle_core::node::event::Event;
+use mettle_core::node::event::{Event, connect_peers};
 use mettle_core::node::event_loop::EventLoop;
 use mettle_core::node::flow::range_pacing::RangePacer;
 use mettle_core::node::handle::{Freshness, Shared};
@@ -26,7 +22,7 @@ use mettle_core::node::storage::ballast::Ballast;
 use mettle_core::node::storage::{applier, auto_compaction, space_alarm, wal_writer};
 use mettle_core::node::{CorruptionReports, Handle, NodeStatus, Tasks, watch_sync};
 use mettle_core::peer::{
-    ByteBudget, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Peers, Traffic,
+    ByteBudget, ConnectionSettings, LocalPeer, PeerHello, PeerRegistry, Traffic,
 };
 use mettle_core::platform::{BoxFuture, Platform, timeout};
 use mettle_core::transport::{Contention, Drain, Settings};
@@ -81,15 +77,15 @@ impl Running {
         } = components;
         let Storage { mut wal, mut store, core, beginning, markers } = storage;
         let meters = Meters::new(platform.clock.clone());
-        wal.set_meters(meters.clone());
-        store.set_meters(meters.clone());
+        wal.meters = Some(meters.clone());
+        store.meters = Some(meters.clone());
         let owner = tasks.clone();
         let spawn = move |work: BoxFuture<'static, ()>| owner.spawn("peer connection", ok(work));
         let own =
             LocalPeer { speaker: PeerHello { identity, beginning }, shown: register.own().clone() };
         let listed = components.members.iter().find(|it| it.id == identity.member_id);
         let settings = connection_settings(&config, &traffic, listed);
-        let peers = Peers::connect(own, &platform, &[].into(), settings, &inbox, Arc::new(spawn));
+        let peers = connect_peers(own, &platform, settings, &inbox, Arc::new(spawn));
         peers.follow_members(&components.members);
         let (writer, writer_jobs) = mpsc::unbounded_channel();
         let (applier, applier_jobs) = mpsc::unbounded_channel();

@@ -14,7 +14,6 @@ use mettle_core::consensus::types::{
 };
 use mettle_core::consensus::{self, Core};
 use mettle_core::identity::{BootId, Identity};
-use mettle_core::internal::{AdvertisedStateInternals as _, CoreInternals as _};
 use mettle_core::mvcc::Store;
 use mettle_core::node::integrity::markers_in;
 use mettle_core::node::membership::initial_members;

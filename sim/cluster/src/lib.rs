@@ -15,7 +15,6 @@
 pub mod action;
 mod admin_model;
 pub mod client;
-pub mod compat;
 pub mod context;
 pub mod error;
 mod excuse;

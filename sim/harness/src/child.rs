@@ -9,10 +9,10 @@ use clap::{Args, Parser};
 use mettle_cluster::error::{EXIT_HARNESS, HarnessError};
 use mettle_cluster::run::child::{self as inner, json};
 pub use mettle_cluster::run::child::{ChildResult, FaultActivation, Judged};
+use mettle_cluster::target::executable::Programs;
 use mettle_cluster::target::real::Real;
 
 use crate::custom::Custom;
-use crate::executable::Executables;
 use crate::targets;
 
 /// Arguments of the internal `child` command
@@ -24,7 +24,7 @@ pub struct ChildArgs {
     #[arg(long, value_parser = json::<Real>)]
     real: Option<Real>,
     #[command(flatten)]
-    executables: Executables,
+    programs: Programs,
 }
 
 impl ChildArgs {
@@ -56,11 +56,6 @@ pub fn child_of_test(arguments: Vec<OsString>, custom: &Custom) -> ! {
 /// Runs the plan on standard input.
 pub fn child(args: &ChildArgs, custom: &Custom) -> Result<u8, HarnessError> {
     inner::run(&args.run, custom.system.probes(), &|| {
-        let executables = args.executables.found()?;
-        Ok(custom.subject(targets::selected_or(custom, executables.as_ref(), args.real.clone())))
+        Ok(custom.subject(targets::choose(custom, args.programs.find()?, args.real.clone())))
     })
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::ChildResult as Answer;

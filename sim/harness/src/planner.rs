@@ -9,12 +9,12 @@ use crate::targets;
 
 /// Draws the plan of a run.
 pub fn plan(scenario: &Scenario, seed: u64, plants: &[Plant]) -> Plan {
-    targets::implied(&Custom::default()).plan(scenario, seed, plants)
+    targets::choose(&Custom::default(), None, None).plan(scenario, seed, plants)
 }
 
 /// Summarizes the values that `seed` draws for the scenario's ranges. Returns `None` if the scenario has no ranges.
 pub fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
-    targets::implied(&Custom::default()).drawn(scenario, seed)
+    targets::choose(&Custom::default(), None, None).drawn(scenario, seed)
 }
 
 #[cfg(test)]

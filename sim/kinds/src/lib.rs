@@ -1,6 +1,6 @@
 //! Declares kinds of action by name, with their parameters and needs.
 //!
-//! The fault enums of `mettle-scenarios` are released and cannot gain a variant, so a new action is a [`Declaration`].
+//! A new action is a [`Declaration`], which needs no variant in the fault enums of `mettle-scenarios`.
 //! This crate lies below `mettle-scenarios`, so that the harness can declare an action in the file that implements it.
 //! The scenario reader, plans, swarms, the schema and the reference page then know it in every program that links the
 //! harness.

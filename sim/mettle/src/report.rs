@@ -14,7 +14,7 @@ use mettle_output::Kind as FileKind;
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::commands::Commands;
 use mettle_reports::excerpt::{self, Shapes};
-use mettle_reports::html::{Details, detailed_page_of_rows};
+use mettle_reports::html::{Details, page_of_rows};
 use mettle_reports::program::{self, Program};
 use mettle_reports::timeline::{self, Annotation};
 use mettle_reports::verdict::Verdict;
@@ -369,14 +369,7 @@ impl Report<'_> {
         mettle_output::write(
             &directory.join("index.html"),
             FileKind::Page,
-            detailed_page_of_rows(
-                &shown,
-                rows,
-                verdict,
-                &state.timeline,
-                &commands(directory),
-                &details,
-            ),
+            page_of_rows(&shown, rows, verdict, &state.timeline, &commands(directory), &details),
         )
     }
 }

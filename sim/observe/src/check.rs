@@ -217,6 +217,6 @@ impl Settings {
         self.latency_ns = latency.base_ns + latency.jitter_ns + latency.tail_ns;
         self.log_entries = spec.cluster.snapshot_count + spec.cluster.catch_up_entries;
         let early_end = mettle_kinds::released::EARLY_END.name;
-        self.ends_early = spec.actions.iter().any(|planned| planned.action.name() == early_end);
+        self.ends_early = spec.faults.iter().any(|planned| planned.fault.word() == early_end);
     }
 }

@@ -178,7 +178,7 @@ impl Observer {
                 .collect(),
             charges: spec.disk.record_ns > 0,
             reports_status: AtomicBool::new(false),
-            has_faults: !spec.actions.is_empty(),
+            has_faults: !spec.faults.is_empty(),
             has_internal: AtomicBool::new(false),
             thresholds_permille: spec.limits.thresholds_permille,
             salt: spec.salt,

@@ -22,7 +22,7 @@ use tracing_subscriber::{EnvFilter, Layer};
 const NO_HOST: &str = "-";
 
 /// The log filter for reports.
-const REPORT_FILTER: &str = "mettle_server=info";
+const REPORT_FILTER: &str = "mettle_server=info,mettle_core=info";
 /// The log in a report ends with the line that passes this size.
 const REPORT_BYTES_MAX: usize = 1 << 20;
 const TRUNCATED: &str = "the log is truncated at 1 MiB; `replay --only log` prints all of it";
@@ -107,7 +107,10 @@ where
             return Ok(());
         }
         let about = event.metadata();
-        let module = about.target().trim_start_matches("mettle_server::");
+        let module = about
+            .target()
+            .trim_start_matches("mettle_server::")
+            .trim_start_matches("mettle_core::");
         let columns = Columns { at_ns, place: &host, topic: Topic::Log };
         write!(to, "{columns}{:<5} {module} ", about.level())?;
         context.field_format().format_fields(to.by_ref(), event)?;

@@ -114,12 +114,6 @@ pub struct BudgetExceeded {
     most: usize,
 }
 
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::BudgetExceeded as TooMany;
-#[doc(hidden)]
-pub use self::FaultBudget as Atlas;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use clap::Parser;
+use mettle_cluster::error::EXIT_HARNESS;
 use mettle_harness::child::{ChildArgs, child};
 use mettle_harness::custom::Custom;
-use mettle_harness::error::EXIT_HARNESS;
 
 /// Drives real server processes. `mettle-sim real` starts it; there is no need to run it yourself.
 #[derive(Parser)]

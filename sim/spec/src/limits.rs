@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{ClientFault, Fault};
 use mettle_scenarios::settings::wide;
 use mettle_world::stream::Streams;
 
-use crate::RunSpec;
 use Drawn::{Key, Never, Threshold, Within};
 
 const KIB: u64 = 1 << 10;
+
+/// Maximum number of writes that one fault has in flight.
+pub const FAULT_WRITES_MAX: u16 = mettle_kinds::released::WRITE_BURST.concurrent_calls;
 
 /// The most requests of one stream that the server takes in one batch.
 pub const PILE_MAX: usize = 64;
@@ -27,7 +30,7 @@ pub enum Drawn {
     /// From `threshold!`, at its place of use.
     Threshold,
     /// From this inclusive range, in which the server must keep all its promises under the run's load.
-    Within(fn(&RunSpec) -> Option<(u64, u64)>),
+    Within(fn(&Plan) -> Option<(u64, u64)>),
     /// It keeps one value, for this reason.
     Never(&'static str),
 }
@@ -42,7 +45,7 @@ pub const LIMITS: &[(&str, Drawn)] = &[
     // Directed tests write up to 64 KiB.
     (
         "max-request-bytes",
-        Within(|spec| (longest_value(spec) <= 64 * KIB).then_some((66 * KIB, 80 * KIB))),
+        Within(|plan| (longest_value(plan) <= 64 * KIB).then_some((66 * KIB, 80 * KIB))),
     ),
     ("max-concurrent-streams", Never(BLOCKS)),
     ("bound-client-connections", Never(BLOCKS)),
@@ -50,30 +53,30 @@ pub const LIMITS: &[(&str, Drawn)] = &[
     // These three reject calls. They leave just enough room for the workload, so that a leak shows.
     (
         "bound-reads-bytes",
-        Within(|spec| {
-            concurrent_calls(spec).map(|it| {
-                (2 * KIB * it + compared_bytes(spec), 3 * KIB * it + compared_bytes(spec))
+        Within(|plan| {
+            concurrent_calls(plan).map(|it| {
+                (2 * KIB * it + compared_bytes(plan), 3 * KIB * it + compared_bytes(plan))
             })
         }),
     ),
     (
         "bound-waiting-reads",
         // Any call, even a write, may wait for a read index before it is authorized.
-        Within(|spec| {
-            let calls = concurrent_calls(spec)? + calls_of_faults(spec) + BATCH;
+        Within(|plan| {
+            let calls = concurrent_calls(plan)? + calls_of_faults(plan) + BATCH;
             Some((calls, calls + 16))
         }),
     ),
     (
         "bound-inbox-bytes",
-        Within(|spec| (longest_value(spec) <= 8 * KIB).then_some((1536 * KIB, 2048 * KIB))),
+        Within(|plan| (longest_value(plan) <= 8 * KIB).then_some((1536 * KIB, 2048 * KIB))),
     ),
     ("bound-pages-percent", Within(|_| Some((5, 100)))),
     // A client that is cut off keeps its share for seconds, unless the response fits its flow control window.
     (
         "bound-answers-bytes",
-        Within(|spec| {
-            (spec.traffic.keys * longest_value(spec) <= 32 * KIB).then_some((256, 16 * KIB))
+        Within(|plan| {
+            (plan.traffic.keys * longest_value(plan) <= 32 * KIB).then_some((256, 16 * KIB))
         }),
     ),
     ("bound-waiting-proposals", Key("waiting_proposals")),
@@ -100,7 +103,7 @@ pub const LIMITS: &[(&str, Drawn)] = &[
     ("bound-watch-waiting-bytes", Key("streams_bytes")),
     ("bound-watch-fragment-bytes", Within(|_| Some((16, 512)))),
     // Below `response_bytes`, so that a few short values take several chunks too.
-    ("bound-response-bytes", Within(|spec| (spec.traffic.keys <= 100).then_some((128, KIB)))),
+    ("bound-response-bytes", Within(|plan| (plan.traffic.keys <= 100).then_some((128, KIB)))),
     ("bound-watch-scan-changes", Key("scan_changes")),
     ("bound-watch-sync-watchers", Key("sync_watchers")),
     ("bound-watch-recent-bytes", Key("recent_bytes")),
@@ -151,21 +154,22 @@ pub const PROBES: &[(&str, &str)] = &[
 ];
 
 /// Draws the lowered values of the limits that have a range. Only a run with edge cases has any.
-pub(crate) fn draw(spec: &RunSpec) -> BTreeMap<&'static str, usize> {
+pub(crate) fn draw(plan: &Plan, salt: u64) -> BTreeMap<&'static str, usize> {
     let lowered = |(name, drawn): &(&'static str, Drawn)| {
         let Within(range) = drawn else { return None };
-        let mut stream = Streams::new(spec.seed).open(&format!("limit {name}"), spec.salt, 0);
-        let is_lowered = spec.edge_cases && stream.below(1000) < spec.limits.thresholds_permille;
-        let (least, most) = range(spec).filter(|_| is_lowered)?;
+        let mut stream = Streams::new(plan.seed).open(&format!("limit {name}"), salt, 0);
+        let is_lowered =
+            plan.traffic.weights.edge_cases && stream.below(1000) < plan.limits.thresholds_permille;
+        let (least, most) = range(plan).filter(|_| is_lowered)?;
         Some((*name, wide(least, most, |low, high| stream.between(low, high)) as usize))
     };
     LIMITS.iter().filter_map(lowered).collect()
 }
 
 /// Returns the largest size of a workload's value, with room for its key and revisions.
-fn longest_value(spec: &RunSpec) -> u64 {
-    let values = &spec.traffic.values;
-    let of_overloads = spec.faults().map(|fault| match *fault {
+fn longest_value(plan: &Plan) -> u64 {
+    let values = &plan.traffic.values;
+    let of_overloads = plan.faults.iter().map(|planned| match planned.fault {
         Fault::Client(ClientFault::Overload { bytes, .. }) => bytes.into(),
         _ => 0,
     });
@@ -174,16 +178,21 @@ fn longest_value(spec: &RunSpec) -> u64 {
 }
 
 /// Returns the room that read-only transactions need for the values that they compare.
-fn compared_bytes(spec: &RunSpec) -> u64 {
-    8 * longest_value(spec)
+fn compared_bytes(plan: &Plan) -> u64 {
+    8 * longest_value(plan)
 }
 
 /// Returns a bound on the calls in flight, with room for the clients of other workloads. An open loop has none.
-fn concurrent_calls(spec: &RunSpec) -> Option<u64> {
-    (spec.traffic.rate == 0).then_some(spec.traffic.clients * spec.traffic.depth.max(1) + 48)
+fn concurrent_calls(plan: &Plan) -> Option<u64> {
+    (plan.traffic.rate == 0).then_some(plan.traffic.clients * plan.traffic.depth.max(1) + 48)
 }
 
 /// Returns room for the calls that faults add to the workload's. Triggers can make any of them overlap.
-fn calls_of_faults(spec: &RunSpec) -> u64 {
-    spec.actions.iter().map(|planned| u64::from(planned.action.concurrent_calls())).sum()
+fn calls_of_faults(plan: &Plan) -> u64 {
+    let calls = plan.faults.iter().map(|planned| match &planned.fault {
+        Fault::Client(ClientFault::Overload { .. }) => FAULT_WRITES_MAX,
+        Fault::Named(action) => action.concurrent_calls(),
+        _ => 0,
+    });
+    calls.map(u64::from).sum()
 }

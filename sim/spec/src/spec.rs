@@ -1,63 +1,69 @@
-//! The settings and actions of a run.
+//! A plan, with what a run derives from it.
 
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::sync::Arc;
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::directed::DirectedTest;
-use mettle_scenarios::fault::Fault;
-use mettle_scenarios::planted::Plant;
-use mettle_scenarios::settings::{
-    ClusterSettings, DiskSettings, Floor, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
-};
 use mettle_scenarios::tape::Tape;
 
-use crate::PlannedAction;
+use crate::limits;
 
-/// The complete input of one run. Times are in ns since its start.
+/// The complete input of one run. It dereferences to its plan.
 #[derive(Clone, Debug)]
 pub struct RunSpec {
-    /// The seed of every random stream.
-    pub seed: u64,
+    plan: Arc<Plan>,
     /// A further key for a choice that is made once per run. Swarms share their seeds, so a sweep would otherwise
     /// repeat each such choice in every swarm.
     pub salt: u64,
-    /// The number of members.
-    pub members: u32,
-    /// The duration of the traffic and the actions.
-    pub duration_ns: u64,
-    /// The time within which all members must agree afterwards.
-    pub converge_ns: u64,
-    /// Whether faults may damage the data of a quorum.
-    pub unrestricted: bool,
-    /// The enabled planted bugs.
-    pub plants: Vec<Plant>,
-    /// The members' configuration.
-    pub cluster: ClusterSettings,
-    /// The members' resource limits and storage options.
-    pub limits: LimitSettings,
     /// The lowered values of [limits](limits::LIMITS) that have no scenario key, by name. All members have the same.
     pub lowered_limits: BTreeMap<&'static str, usize>,
-    /// The network's behaviour when no fault is active.
-    pub network: NetworkSettings,
-    /// The disks' behaviour when no fault is active.
-    pub disk: DiskSettings,
-    /// The client workload. Its weights are plain numbers.
-    pub traffic: Traffic,
-    /// Whether clients draw from the API's whole domain.
-    pub edge_cases: bool,
-    /// The faults and operator actions, sorted by `at_ns`.
-    pub actions: Vec<PlannedAction>,
-    /// The directed tests that run after the traffic.
+    /// The directed tests that run after the traffic, whether the plan lists them or the seed draws them.
     pub directed_tests: Vec<DirectedTest>,
-    /// The limits of the availability checks.
-    pub service: ServiceSettings,
-    /// The minimum activity that the run must reach to pass.
-    pub floor: Floor,
-    pub(crate) plan: Arc<Plan>,
+}
+
+impl From<Arc<Plan>> for RunSpec {
+    fn from(plan: Arc<Plan>) -> RunSpec {
+        // Each swarm draws this time from a wide range. Plans from before the edge cases keep their schedules.
+        let salt = if plan.traffic.weights.edge_cases { plan.disk.event_ns } else { 0 };
+        RunSpec {
+            salt,
+            // A plan does not store them, so they are drawn again from its seed.
+            lowered_limits: limits::draw(&plan, salt),
+            directed_tests: mettle_plans::planner::directed_tests(&plan),
+            plan,
+        }
+    }
+}
+
+impl From<&Plan> for RunSpec {
+    fn from(plan: &Plan) -> RunSpec {
+        Arc::new(plan.clone()).into()
+    }
+}
+
+impl Deref for RunSpec {
+    type Target = Plan;
+
+    fn deref(&self) -> &Plan {
+        &self.plan
+    }
 }
 
 impl RunSpec {
+    /// Returns the plan as it was given.
+    pub fn plan(&self) -> &Arc<Plan> {
+        &self.plan
+    }
+
+    /// Returns the same run with its workload recorded.
+    #[must_use]
+    pub fn with_tape(&self, tape: Tape) -> RunSpec {
+        let plan = Arc::new(Plan { tape: Some(tape), ..Plan::clone(&self.plan) });
+        RunSpec { plan, ..self.clone() }
+    }
+
     /// Returns the value of the limit `name`, if the run lowers it.
     pub fn lowered(&self, name: &str) -> Option<usize> {
         self.lowered_limits.get(name).copied()
@@ -66,10 +72,5 @@ impl RunSpec {
     /// Returns the recorded workload. If `None`, operations and watches are generated during the run.
     pub fn tape(&self) -> Option<&Tape> {
         self.plan.tape.as_ref()
-    }
-
-    /// Returns the faults that have a variant in the released enums.
-    pub fn faults(&self) -> impl Iterator<Item = &Fault> {
-        self.actions.iter().filter_map(|planned| planned.action.fault())
     }
 }

@@ -38,13 +38,9 @@ fn stutter(keys: &str, seed: u64) -> Result<Plan, String> {
     plan(&format!("[[fault]]\nkind = 'stutter'\n{keys}"), seed)
 }
 
-fn arguments(plan: &Plan) -> Vec<Arguments> {
-    let actions = RunSpec::from(plan).actions.into_iter();
-    let of_stutter = |planned: PlannedAction| match planned.action {
-        Action::Named(declaration, arguments) if *declaration == STUTTER => Some(arguments),
-        _ => None,
-    };
-    actions.filter_map(of_stutter).collect()
+fn arguments(plan: &Plan) -> Vec<fault::NamedAction<u64>> {
+    let stutters = plan.faults.iter().filter(|planned| planned.fault.word() == STUTTER.name);
+    stutters.map(|planned| planned.arguments().clone()).collect()
 }
 
 #[test]
@@ -137,17 +133,6 @@ fn the_reference_page_and_the_schema_list_the_action() {
 }
 
 #[test]
-fn a_declared_action_is_not_a_crash_and_converts_back() {
-    for declaration in mettle_kinds::declared() {
-        let plan = plan(&format!("[[fault]]\nkind = '{}'", declaration.name), 1).unwrap();
-        let planned = &RunSpec::from(&plan).actions[0];
-        assert_eq!((planned.action.name(), planned.action.fault()), (declaration.name, None));
-        assert_eq!(planned.released(), None);
-        assert_eq!(planned.stored(), plan.faults[0]);
-    }
-}
-
-#[test]
 fn edge_cases_bring_a_salt_and_lowered_limits() {
     let spec = |edge_cases: bool| {
         let text = format!(
@@ -157,16 +142,22 @@ fn edge_cases_bring_a_salt_and_lowered_limits() {
         RunSpec::from(&plan(&text, 1).unwrap())
     };
     let (with, without) = (spec(true), spec(false));
-    assert_eq!((with.edge_cases, with.salt, with.traffic.weights.odd), (true, 7, 3));
+    assert_eq!(
+        (with.traffic.weights.edge_cases, with.salt, with.traffic.weights.odd),
+        (true, 7, 3)
+    );
     assert!((8..=40).contains(&with.lowered("max-txn-ops").unwrap()));
-    assert_eq!((without.edge_cases, without.salt, without.lowered_limits.len()), (false, 0, 0));
+    assert_eq!(
+        (without.traffic.weights.edge_cases, without.salt, without.lowered_limits.len()),
+        (false, 0, 0)
+    );
 }
 
 #[test]
 fn the_calls_of_an_action_fit_among_the_waiting_reads() {
     let limit = limits::LIMITS.iter().find(|(name, _)| *name == "bound-waiting-reads");
     let Some((_, limits::Drawn::Within(range))) = limit else { panic!("the limit has no range") };
-    let least = |text: &str| range(&RunSpec::from(&plan(text, 1).unwrap())).unwrap().0;
+    let least = |text: &str| range(&plan(text, 1).unwrap()).unwrap().0;
     for (kind, calls) in [("write_burst", 256), ("overload", 256), ("request_burst", 96)] {
         let fault = format!("[[fault]]\nkind = '{kind}'\nat = '1s'");
         assert_eq!(least(&fault), least("") + calls, "{kind}");

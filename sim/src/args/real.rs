@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::seed;
 use crate::error::HarnessError;
-use crate::machine::{Address, Allowed, Endpoints};
+use mettle_cluster::target::real::{Address, Allowed, Endpoints};
 
 /// Arguments of `real`
 #[derive(Args, Debug)]

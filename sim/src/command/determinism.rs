@@ -79,7 +79,7 @@ pub(super) fn odd(mut job: RunJob) -> RunJob {
     if sabotaged!("both surroundings are alike") {
         return job;
     }
-    job.log = Some("mettle_server=trace,mettle_sim=trace".to_owned());
+    job.log = Some("mettle_server=trace,mettle_core=trace,mettle_sim=trace".to_owned());
     job.folder = Some(PathBuf::from("/"));
     job.env = [
         ("RUST_LOG", "trace"),

@@ -11,9 +11,9 @@ use super::{quoted, recorded};
 use crate::args::{ExportArgs, StopArgs};
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::member::Member;
 use crate::parent::{self, Program, RunJob};
-use crate::trace::InspectOptions;
+use mettle_world::member::Member;
+use mettle_world::trace::InspectOptions;
 
 pub(crate) fn export(args: &ExportArgs, program: Program) -> Result<u8, HarnessError> {
     let ExportArgs { report_dir: report, directory, at, before_violation, force, .. } = args;

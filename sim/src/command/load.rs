@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 
 use mettle_checker::CHECKERS;
-use mettle_scenarios::catalog::renamed_to;
 use mettle_scenarios::file::is_plan;
 use mettle_scenarios::planted::Bug;
-use mettle_scenarios::{LoadError, Plan, Scenario, name_of};
+use mettle_scenarios::{LoadError, Plan, Scenario};
 use mettle_server::probe::NAMES;
 
 use super::repro;
@@ -16,7 +15,7 @@ use crate::error::HarnessError;
 
 /// Loads a scenario from the [`catalog`] and prints its warnings.
 pub(super) fn load(path: &Path) -> Result<Scenario, LoadError> {
-    let scenario = catalog().load_with(path, NAMES, &CHECKERS, crate::traffic::check)?;
+    let scenario = catalog().load_with(path, NAMES, &CHECKERS, mettle_cluster::generator::check)?;
     for warning in &scenario.warnings {
         warn(&format!("warning: {warning}"));
     }
@@ -75,9 +74,6 @@ pub(super) fn scenarios(words: &[String]) -> Result<Vec<(PathBuf, Scenario)>, Ha
             }
         }
     }
-    // The former name wins, because a script that passes it looks for it in the output.
-    let duplicates: Vec<String> = files.iter().filter_map(|file| renamed_to(file)).collect();
-    files.retain(|file| !duplicates.contains(&name_of(file)));
     files.into_iter().map(|file| Ok((file.clone(), load(&file)?))).collect()
 }
 
@@ -93,17 +89,6 @@ fn no_plan(word: &str) -> Result<(), HarnessError> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_former_name_does_not_repeat_a_scenario_of_a_directory() {
-        let count = catalog().find("swarm").unwrap().len();
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../scenarios/swarm");
-        for words in [["swarm", "swarm/tight"], ["swarm/tight", path]] {
-            let loaded = scenarios(&words.map(str::to_owned)).unwrap();
-            assert_eq!(loaded.len(), count);
-            assert!(loaded.iter().any(|(_, it)| it.name == "swarm/tight"));
-        }
-    }
 
     #[test]
     fn a_plan_is_rejected_where_a_scenario_is_required() {

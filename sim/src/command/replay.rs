@@ -15,12 +15,12 @@ use super::{debug, recorded, repro, stop_point};
 use crate::args::{LookArgs, ReplayArgs, StopArgs};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
-use crate::host::Host;
 use crate::parent::{self, Program, RunEnd, RunJob};
-use crate::trace::{InspectOptions, Stop, Topic, Window};
+use mettle_world::host::Host;
+use mettle_world::trace::{InspectOptions, Stop, Topic, Window};
 
 /// Default log filter for event listings.
-const LOG: &str = "mettle_server=info";
+const LOG: &str = "mettle_server=info,mettle_core=info";
 
 /// The name of the proxy or cache that `--member` selects. The child can filter only by member.
 static CLIENT: OnceLock<String> = OnceLock::new();
@@ -138,7 +138,7 @@ pub(super) fn stop(
 mod tests {
     use super::*;
     use crate::args::TOPICS;
-    use crate::member::Member;
+    use mettle_world::member::Member;
 
     #[test]
     fn a_client_is_selected_by_its_name() {

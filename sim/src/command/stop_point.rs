@@ -8,7 +8,7 @@ use mettle_scenarios::time::SECOND;
 use serde::Deserialize;
 
 use crate::error::HarnessError;
-use crate::trace::Stop;
+use mettle_world::trace::Stop;
 
 /// Events less than this far apart count as one simulation step (ns).
 const STEP_NS: u64 = 20_000;

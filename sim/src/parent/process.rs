@@ -13,7 +13,7 @@ use mettle_sweep::child::{self, Cost, Forward};
 use super::program::current_binary;
 use super::{ChildResult, Judged, Program};
 use crate::error::HarnessError;
-use crate::stream::Fork;
+use mettle_world::stream::Fork;
 
 /// Number of trailing stderr lines shown when a child fails.
 const STDERR_LINES: usize = 40;

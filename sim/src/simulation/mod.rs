@@ -14,12 +14,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_checker::display::printable;
+use mettle_cluster::generator::Workload;
 
-use crate::child;
-use crate::custom::Custom;
-use crate::invariant::Invariant;
-use crate::system::{System, WithServiceRules};
-use crate::workload::Workload;
+use mettle_cluster::verdict::invariant::Invariant;
+use mettle_harness::child;
+use mettle_harness::custom::Custom;
+use mettle_harness::system::{System, WithServiceRules};
 
 /// Default seeds.
 const SEEDS: Range<u64> = 0..10;

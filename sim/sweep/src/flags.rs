@@ -87,8 +87,7 @@ impl SweepFlags {
                 .value_parser(value_parser!(u16).range(1..=1024)),
             option("shard", "I/N", "Run only shard I of N; `merge` combines the shards' checkpoints")
                 .value_parser(str::parse::<Shard>),
-            path("checkpoint", "FILE", "Append each result to this file; rerun the command to resume from it")
-                .alias("keep"),
+            path("checkpoint", "FILE", "Append each result to this file; rerun the command to resume from it"),
             option("same", "PERCENT", "Check determinism: repeat this percentage of the passing runs")
                 .value_parser(str::parse::<SampleRate>),
             flag("twice", "Repeat every passing run, like --same 100%").conflicts_with("same"),

@@ -56,7 +56,7 @@ impl Junit {
         let output = |case: &Case| {
             Some(self.notes.get(&(case.class.clone(), case.name.clone()))?.join("\n"))
         };
-        junit::document_with_output(command, &Build::current().long(), &suites, &output)
+        junit::document(command, &Build::current().long(), &suites, &output)
     }
 }
 

@@ -21,7 +21,7 @@ mod unit_tests;
 
 use std::process::{Command, ExitCode};
 
-use mettle_sim::sabotage::{NAMES, VARIABLE};
+use mettle_cluster::sabotage::{NAMES, VARIABLE};
 use mettle_testing::{Failed, Test};
 
 use simulated::{describe, output, simulator};

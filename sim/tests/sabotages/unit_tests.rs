@@ -1,6 +1,6 @@
 //! Runs the simulator's unit tests in the simulated build, with a sabotage enabled.
 
-use mettle_sim::sabotage::VARIABLE;
+use mettle_cluster::sabotage::VARIABLE;
 use mettle_testing::Failed;
 
 use crate::simulated::{cargo, describe, output};

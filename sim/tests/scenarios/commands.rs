@@ -6,10 +6,9 @@ use super::session::Expect::{File, Json, Stderr, Stdout, That};
 use super::session::{Line, Session, value_at};
 
 /// The fast command sequences. Each is one test.
-pub(super) static SESSIONS: [Session; 8] = [
+pub(super) static SESSIONS: [Session; 7] = [
     Session { name: "without a run", lines: WITHOUT_A_RUN },
     Session { name: "run and replay", lines: RUN_AND_REPLAY },
-    Session { name: "a renamed scenario", lines: RENAMED },
     Session { name: "same", lines: SAME },
     Session { name: "shards of a sweep", lines: SHARDS },
     Session { name: "limits of a sweep", lines: BOUNDS },
@@ -62,25 +61,6 @@ const WITHOUT_A_RUN: &[Line] = &[
         words: "schema",
         code: 0,
         expected: &[That("it is scenarios/schema.json", is_the_schema)],
-    },
-];
-
-const RENAMED: &[Line] = &[
-    Line {
-        words: "run faults/swallowed-and-read-back --seed 1 --json",
-        code: 0,
-        expected: &[
-            Json("/scenario", "\"faults/swallowed-and-read-back\""),
-            File(
-                "target/reports/faults-swallowed-and-read-back-1/verdict.json",
-                "\"faults/swallowed-and-read-back\"",
-            ),
-        ],
-    },
-    Line {
-        words: "plan faults/lost-write-read-back --seed 1 --json",
-        code: 0,
-        expected: &[Json("/scenario", "\"faults/lost-write-read-back\"")],
     },
 ];
 
@@ -177,8 +157,7 @@ const SHARDS: &[Line] = &[
         expected: &[Json("/pass", "2"), Json("/repeated", "2"), Stderr("1 at a time")],
     },
     Line {
-        // `--keep` is an alias of `--checkpoint`.
-        words: "sweep smoke/basic-1 --seeds 1..4 --shard 1/2 --keep kept/1 --same 100%",
+        words: "sweep smoke/basic-1 --seeds 1..4 --shard 1/2 --checkpoint kept/1 --same 100%",
         code: 0,
         expected: &[Stdout("resuming from kept/1: 2 runs already done")],
     },
@@ -260,12 +239,6 @@ const AFTER_A_FAILURE: &[Line] = &[
     },
     Line {
         words: "replay failed --before-violation --check linearizability",
-        code: 0,
-        expected: &[Stderr("before linearizability: "), Stdout(" s, after event ")],
-    },
-    Line {
-        // `--checker` is an alias of `--check`.
-        words: "replay failed --before-violation --checker linearizability",
         code: 0,
         expected: &[Stderr("before linearizability: "), Stdout(" s, after event ")],
     },

@@ -17,11 +17,11 @@ const ELSEWHERE: [&str; 8] = [
     "replay --force",
     "why --force",
     "shrink --force",
-    // `shrunk` and `why` run these aliases of `--check`.
-    "shrink --checker",
-    "why --checker",
+    // `shrunk` and `why` run these.
+    "shrink --check",
+    "why --check",
     // These modify checked-in files. The tests of the track record and of saved plans cover them.
-    "planted --saved --kept --renew --record",
+    "planted --saved --renew --record",
 ];
 
 /// Minimum number of commands and flags in the manual. Finding fewer means that it was parsed incorrectly.

@@ -46,8 +46,7 @@ pub(super) fn are_renewed() -> Result<(), Failed> {
         return Err(stale.into());
     }
     workspace.run("planted --saved --renew R2 C15", 0)?;
-    // `--kept` is an alias of `--saved`.
-    workspace.run("planted --kept R2 C15", 0)?;
+    workspace.run("planted --saved R2 C15", 0)?;
     if !workspace.read(&file("R2")).is_some_and(|text| text.contains("\"version\": 2")) {
         return Err("the renewed plan is not of version 2".into());
     }

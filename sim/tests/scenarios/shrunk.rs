@@ -22,7 +22,7 @@ pub(super) fn is_needed() -> Result<(), Failed> {
         (folder.join("failed"), folder.join("smallest"), folder.join("tried"));
     breaks(Command::new(simulator()?).args(RUN).arg("--report-dir").arg(&failed))?;
     let mut shrink = Command::new(simulator()?);
-    shrink.arg("shrink").arg(&failed).args(["--checker", CHECKER, "--json", "--report-dir"]);
+    shrink.arg("shrink").arg(&failed).args(["--check", CHECKER, "--json", "--report-dir"]);
     let printed: Value = serde_json::from_slice(&breaks(shrink.arg(&smallest))?.stdout)?;
     let plan = std::fs::read_to_string(smallest.join("plan.json"))?;
     let plan = Plan::parse("plan.json", &plan, NAMES)?;

@@ -41,7 +41,7 @@ pub(super) fn names_the_instant(bug: &str, checker: &str) -> Result<(), Failed> 
     let mut run = Command::new(simulator()?);
     run.arg("run").arg(story).args(["--seed", "1", "--plant", bug, "--report-dir"]);
     breaks(run.arg(&report))?;
-    breaks(Command::new(simulator()?).arg("why").arg(&report).args(["--checker", checker]))?;
+    breaks(Command::new(simulator()?).arg("why").arg(&report).args(["--check", checker]))?;
     let answer: Value = serde_json::from_str(&std::fs::read_to_string(report.join("why.json"))?)?;
     let certain_ns = answer["certain_ns"].as_u64().ok_or("the failure never became inevitable")?;
     let faults = answer["faults"].as_array().map_or(&[][..], Vec::as_slice);

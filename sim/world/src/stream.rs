@@ -177,11 +177,6 @@ impl Latency {
         Latency { base_ns, jitter_ns, tail_ppm: 0, tail_ns: 0 }
     }
 
-    /// Returns the median latency without the tail (ns), as a baseline for detecting a fault's effect.
-    pub const fn typical_ns(&self) -> u64 {
-        self.base_ns + self.jitter_ns / 2
-    }
-
     /// Draws a latency (ns). Consumes the same number of draws for every distribution.
     pub fn draw(&self, stream: &mut Stream) -> u64 {
         let body = self.base_ns + stream.below(self.jitter_ns.saturating_add(1));
@@ -194,10 +189,6 @@ impl Latency {
         body + ((u128::from(self.tail_ns) * u128::from(share * share)) >> 48) as u64
     }
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::TimeKeyedRng as Dice;
 
 #[cfg(test)]
 mod tests {

@@ -65,6 +65,6 @@ impl Junit {
                 .filter(|_| [LINEARIZABILITY, ISOLATION, CONSISTENCY].contains(&case.name.as_str()))
                 .cloned()
         };
-        junit::document_with_output("mettle-check", &Build::current().long(), &[suite], &output)
+        junit::document("mettle-check", &Build::current().long(), &[suite], &output)
     }
 }

@@ -76,7 +76,7 @@ excuses! {
     /// The member's files were replaced by an older copy, and it exits because a peer remembers more. This excuses one
     /// exit, even after the member has served, since that peer may connect late.
     EXIT_OLD_COPY: "exit_old_copy", Own, During, ["members_stay_up"],
-    test "sim/harness/src/cluster/tests.rs" an_old_copy_explains_one_rejection_and_no_other_exit;
+    test "sim/harness/src/targets/member_tests.rs" an_old_copy_explains_one_rejection_and_no_other_exit;
 
     /// The operator has removed or misconfigured the member, replaced its files, or split the cluster's history, and
     /// the member exits with the refusal that the manual gives for that. Only replaced files explain missing data, and only copied or damaged ones other ids.

@@ -218,11 +218,7 @@ impl Fault<Draw> {
     /// Returns the downtime after a `crash_at` fault.
     fn down(&self) -> Option<Draw> {
         match self {
-            Fault::Process(ProcessFault::CrashAt { down_ns, .. })
-                if self.registered().is_none() =>
-            {
-                Some(*down_ns)
-            }
+            Fault::Process(ProcessFault::CrashAt { down_ns, .. }) => Some(*down_ns),
             _ => None,
         }
     }

@@ -11,32 +11,12 @@ macro_rules! weights {
         settings! {
             /// The relative frequency of each operation; 0 for those that a plan does not name.
             #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-            #[serde(default, from = "Stored", into = "Stored")]
+            #[serde(default, deny_unknown_fields)]
             pub struct OpWeights {
                 $(#[doc = $doc] $operation: u32 = weight($default),)*
-            }
-        }
-
-        /// The form of the weights in a plan.
-        #[derive(Default, Serialize, Deserialize)]
-        #[serde(default, deny_unknown_fields)]
-        struct Stored {
-            $($operation: u32,)*
-            #[serde(skip_serializing_if = "std::ops::Not::not")]
-            edge_cases: bool,
-        }
-
-        impl From<Stored> for OpWeights {
-            fn from(stored: Stored) -> OpWeights {
-                OpWeights { $($operation: stored.$operation),* }.saturated().with_edge_cases(stored.edge_cases)
-            }
-        }
-
-        impl From<OpWeights> for Stored {
-            fn from(weights: OpWeights) -> Stored {
-                let edge_cases = weights.has_edge_cases();
-                let weights = weights.with_edge_cases(false);
-                Stored { $($operation: weights.$operation,)* edge_cases }
+                /// Whether clients add edge cases, such as reused ids, and `odd` draws more kinds of request.
+                #[serde(skip_serializing_if = "std::ops::Not::not")]
+                edge_cases: bool = flag(false),
             }
         }
 
@@ -100,8 +80,7 @@ impl OpWeights {
     }
 
     pub(super) fn read(keys: &mut Keys<'_>) -> Result<OpWeights, LoadError> {
-        let weights = OpWeights::read_keys(keys)?.with_edge_cases(keys.flag("edge_cases", false)?);
-        keys.describe("edge_cases", "Whether clients add edge cases, such as reused ids, and `odd` draws more kinds of request.");
+        let weights = OpWeights::read_keys(keys)?;
         match keys.written() {
             Some(section) if weights.total() == 0 => Err(section
                 .complain("weights", "all weights are zero")
@@ -123,7 +102,7 @@ impl OpWeights {
 
     /// Returns all weights, in field order.
     pub fn in_order(&self) -> [u32; 16] {
-        self.clone().with_edge_cases(false).each().map(|weight| *weight)
+        self.clone().each().map(|weight| *weight)
     }
 }
 

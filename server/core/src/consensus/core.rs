@@ -168,7 +168,7 @@ impl Core {
     }
 
     /// Counts time that passed before this core was created towards its first election.
-    pub(crate) fn advance_election_timer(&mut self, ticks: u32) {
+    pub fn advance_election_timer(&mut self, ticks: u32) {
         self.election_elapsed_ticks = ticks.min(self.config.election_timeout_ticks - 1);
     }
 

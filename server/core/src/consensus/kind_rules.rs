@@ -73,7 +73,7 @@ const READ_REPLICA: KindRules = KindRules {
 
 impl MemberKind {
     /// Returns this kind's row of the table.
-    pub(crate) fn rules(self) -> &'static KindRules {
+    pub fn rules(self) -> &'static KindRules {
         match self {
             MemberKind::Data => &DATA,
             MemberKind::Arbiter => &ARBITER,

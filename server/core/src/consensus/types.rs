@@ -222,7 +222,3 @@ pub struct Config {
     /// Seed for the randomized election timeouts, taken from the platform's entropy source.
     pub seed: u64,
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::SafetyViolation as Broken;

@@ -54,7 +54,7 @@ impl Cluster {
     }
 
     /// Records a member's new incarnation, unless the member was removed or has a later one already.
-    pub(crate) fn rejoin(&mut self, Rejoin { member, life }: Rejoin) {
+    pub fn rejoin(&mut self, Rejoin { member, life }: Rejoin) {
         let is_member = !self.members.removed.contains(&member);
         if is_member && self.life(member).disks_lost() < life.disks_lost() {
             let said = self.published.entry(member).or_default();

@@ -135,7 +135,7 @@ impl Cluster {
     }
 
     /// Like [`Cluster::members_after`], but also returns the removed ids.
-    pub(crate) fn replay_changes(&self, changes: &[MemberChange]) -> Members {
+    pub fn replay_changes(&self, changes: &[MemberChange]) -> Members {
         let mut after = self.clone();
         for change in changes {
             // The leader appends an update of peer URLs even if it is invalid.

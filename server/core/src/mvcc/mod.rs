@@ -89,27 +89,3 @@ pub use storage::{guarded, is_damage, panics_are_caught};
 pub use store::Store;
 pub(crate) use store::{Damage, DefragState};
 pub(crate) use write::Writer;
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::ApplyResult as Applies;
-#[doc(hidden)]
-pub use self::BackupView as Whole;
-#[doc(hidden)]
-pub use self::HistorySink as Readers;
-#[doc(hidden)]
-pub use self::LoadedRecords as Contents;
-#[doc(hidden)]
-pub use self::OutlineBatch as Portion;
-#[doc(hidden)]
-pub use self::PageCursor as Rest;
-#[doc(hidden)]
-pub use self::PinnedView as Moment;
-#[doc(hidden)]
-pub use self::RangePage as Piece;
-#[doc(hidden)]
-pub use self::ScanCursor as Walk;
-#[doc(hidden)]
-pub use self::SnapshotBuilder as Build;
-#[doc(hidden)]
-pub use self::StorePosition as Standing;

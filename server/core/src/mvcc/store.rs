@@ -43,7 +43,7 @@ pub struct Store {
     /// Serializes writes to the backend. Lock it before `memory`.
     storing: Mutex<()>,
     /// Set while a running member owns the store.
-    pub(crate) meters: Option<Arc<Meters>>,
+    pub meters: Option<Arc<Meters>>,
     /// Declared last, so that it is dropped after all views of it.
     storage: Box<dyn Storage>,
 }
@@ -90,12 +90,12 @@ impl Store {
     }
 
     /// Returns whether the file's backend supports in-place maintenance ([`Parts`](super::storage::Parts)).
-    pub(crate) fn has_parts(&self) -> bool {
+    pub fn has_parts(&self) -> bool {
         self.storage.parts().is_some()
     }
 
     /// Returns the store's limits.
-    pub(crate) fn limits(&self) -> StoreLimits {
+    pub fn limits(&self) -> StoreLimits {
         self.limits
     }
 

@@ -13,7 +13,6 @@ use super::storage::{applier, wal_writer};
 use crate::command::{Body, Draft, Header, ProposalId};
 use crate::consensus::Core;
 use crate::consensus::types::{Index, NodeId, Role};
-use crate::log::log;
 use crate::peer::Peers;
 
 /// The Raft core, and the channels from the event loop to the peers and the other tasks.
@@ -35,7 +34,7 @@ pub(crate) struct Context {
 impl Context {
     /// Shuts down because member `by` reported this member's removal, after a delay that lets pending responses go out.
     pub(crate) fn leave(&mut self, by: NodeId) {
-        log!(warn, "this member was removed from the cluster");
+        tracing::warn!("this member was removed from the cluster");
         self.leaving = Some(Fatal::Removed { by });
         self.stopping.linger(election_ticks(&self.shared.config));
     }

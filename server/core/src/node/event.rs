@@ -147,6 +147,13 @@ impl Inbox for mpsc::Sender<Event> {
     }
 }
 
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::ReceivedSnapshot as Written;
+/// Starts the peer connections, which report to the event loop. Not generic, so that they are compiled in this crate.
+pub fn connect_peers(
+    own: crate::peer::LocalPeer,
+    platform: &crate::platform::Platform,
+    settings: crate::peer::ConnectionSettings,
+    inbox: &mpsc::Sender<Event>,
+    spawn: crate::peer::Spawn,
+) -> crate::peer::Peers {
+    crate::peer::Peers::greeting(own, platform, &[].into(), settings, inbox, spawn)
+}

@@ -41,7 +41,7 @@ pub struct EventLoop {
 }
 
 impl EventLoop {
-    pub(crate) fn new(
+    pub fn new(
         mut core: Core,
         shared: Arc<Shared>,
         peers: Peers,
@@ -94,7 +94,14 @@ impl EventLoop {
     }
 
     /// Runs until the member is stopped or hits a fatal error.
-    pub async fn run(mut self, mut inbox: mpsc::Receiver<Event>) -> Result<(), Fatal> {
+    pub fn run_boxed(
+        self,
+        inbox: mpsc::Receiver<Event>,
+    ) -> crate::platform::BoxFuture<'static, Result<(), Fatal>> {
+        Box::pin(self.run(inbox))
+    }
+
+    async fn run(mut self, mut inbox: mpsc::Receiver<Event>) -> Result<(), Fatal> {
         let clock = self.node.shared.platform.clock.clone();
         let interval = self.node.shared.config.heartbeat_interval;
         let mut tick_at = clock.now() + interval;

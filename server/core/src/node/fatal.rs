@@ -83,18 +83,6 @@ pub enum Fatal {
         /// The peer's reason.
         why: String,
     },
-    /// This member has rejoined the cluster with a different disk.
-    ///
-    /// The server never returns this variant. It is kept for callers that match on it.
-    #[error(
-        "member {by:x} reports that this member has rejoined with a different disk, which replaces this one: {why}"
-    )]
-    Replaced {
-        /// The peer.
-        by: u64,
-        /// The peer's reason.
-        why: String,
-    },
     /// The member was removed.
     #[error(
         "the member has been permanently removed from the cluster, according to member {by:x}. Keep this data \
@@ -197,7 +185,7 @@ impl Fatal {
     }
 
     /// Returns the alternatives that the message offers to an operator.
-    pub(crate) fn remedies(&self) -> &'static [Remedy] {
+    pub fn remedies(&self) -> &'static [Remedy] {
         match self {
             Fatal::Removed { .. } => &[REUSE_MACHINE, RESTORE],
             Fatal::NotAMember { .. } => &[CORRECT_FLAGS, ADD_MEMBER, JOIN_REPLACEMENT, RESTORE],
@@ -227,7 +215,6 @@ impl Fatal {
             | Fatal::DiskLost { .. }
             | Fatal::LogOfAnotherLife { .. }
             | Fatal::Disowned { .. }
-            | Fatal::Replaced { .. }
             | Fatal::Removed { .. }
             | Fatal::Differs { .. }
             | Fatal::LogLost

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 
-use super::event::Event;
+use super::event::{Event, NodeError};
 use super::metrics::Metrics;
 use super::storage::store_scheduler;
 use crate::auth::Authenticator;
@@ -31,10 +31,6 @@ use crate::watch::Hub;
 pub use freshness::Freshness;
 pub use members::Member;
 pub use shared::Shared;
-
-// Former paths, kept for compatibility.
-#[doc(hidden)]
-pub use super::event::NodeError;
 
 /// A cheap handle to the running node.
 #[derive(Clone)]
@@ -67,11 +63,11 @@ impl NodeStatus {
 }
 
 impl Handle {
-    pub(crate) fn new(shared: Arc<Shared>) -> Handle {
+    pub fn new(shared: Arc<Shared>) -> Handle {
         Handle(shared)
     }
 
-    pub(crate) fn shared(&self) -> &Arc<Shared> {
+    pub fn shared(&self) -> &Arc<Shared> {
         &self.0
     }
 
@@ -85,7 +81,7 @@ impl Handle {
         &self.0.metrics
     }
 
-    pub(crate) fn meters(&self) -> &Arc<Meters> {
+    pub fn meters(&self) -> &Arc<Meters> {
         &self.0.meters
     }
 

@@ -139,7 +139,7 @@ impl Metrics {
     }
 
     /// Counts a transaction's operations, excluding its comparisons.
-    pub(crate) fn transacted(&self, done: &TxnResponse) {
+    pub fn transacted(&self, done: &TxnResponse) {
         let (ranges, changes) = parts(done);
         self.ranges.add(ranges);
         self.txns.add(u64::from(ranges + changes > 1));
@@ -163,10 +163,6 @@ fn parts(done: &TxnResponse) -> (u64, u64) {
         }
     })
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::Counter as Count;
 
 #[cfg(test)]
 mod tests {

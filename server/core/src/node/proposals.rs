@@ -233,9 +233,5 @@ impl Proposals {
     }
 }
 
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::Leadership as Office;
-
 #[cfg(test)]
 mod tests;

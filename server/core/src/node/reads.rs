@@ -12,10 +12,6 @@ use crate::consensus::types::{Index, NodeId};
 use crate::probe::{RaftEvent, talk};
 use crate::{planted, probe};
 
-// A former path, kept for compatibility.
-#[doc(hidden)]
-pub use super::event::ReadWaiter as Waiter;
-
 /// The pending linearizable reads: waiting for the next round, in the current round, or waiting for the applier.
 pub struct Reads {
     member: NodeId,

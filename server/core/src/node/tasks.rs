@@ -7,7 +7,6 @@ use std::future::Future;
 use tokio::sync::mpsc;
 
 use super::Fatal;
-use crate::log::log;
 
 /// Spawns tasks and reports their failures.
 #[derive(Clone)]
@@ -48,7 +47,7 @@ impl Tasks {
     ) {
         self.spawn(name, async move {
             work.await?;
-            log!(error, task = name, "a long-running task exited unexpectedly");
+            tracing::error!(task = name, "a long-running task exited unexpectedly");
             Err(Fatal::TaskLost { task: name })
         });
     }

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use crate::consensus::types::{MemberKind, NodeId};
-use crate::log::log;
 use crate::probe::{self, Fact, fact};
 use crate::remedy::{
     ADD_MEMBER, Advice, CORRECT_FLAGS, EMPTY_SET_ASIDE, FORCE_NEWEST, FORCE_OWN, FORCE_THEIRS,
@@ -147,7 +146,7 @@ impl Reminder {
         if self.0.is_none_or(|(at, said)| said != kind || now - at >= REMIND_AFTER) {
             self.0 = Some((now, kind));
             let message = wait.explain(member);
-            log!(warn, "{message}");
+            tracing::warn!("{message}");
             probe::explains(&message);
             fact(Fact::Other { what: "waits", number: 0 });
         }

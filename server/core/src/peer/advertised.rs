@@ -59,7 +59,8 @@ impl AdvertisedState {
         }
     }
 
-    pub(crate) fn of_kind(self, kind: MemberKind) -> AdvertisedState {
+    #[must_use]
+    pub fn of_kind(self, kind: MemberKind) -> AdvertisedState {
         AdvertisedState { kind, ..self }
     }
 
@@ -78,7 +79,7 @@ impl AdvertisedState {
     }
 
     /// Records that the log has, or may have, a client's write at `index`.
-    pub(crate) fn note_write(&self, index: Index) {
+    pub fn note_write(&self, index: Index) {
         self.latest_write.fetch_max(index, Ordering::Relaxed);
     }
 

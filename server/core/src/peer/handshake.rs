@@ -161,7 +161,7 @@ impl PeerRecord {
 
 impl RejectReason {
     /// Returns the incarnation that a rejection names, if the peer presented `found`. It is 0 for a removed member.
-    pub(crate) fn known_incarnation(&self, found: u64) -> u64 {
+    pub fn known_incarnation(&self, found: u64) -> u64 {
         match self {
             RejectReason::Incarnation { known, .. } => *known,
             RejectReason::Removed(_) => 0,

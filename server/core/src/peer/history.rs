@@ -85,7 +85,7 @@ impl History {
     }
 
     /// Returns whether this log began differently from `other`, so that its member ignores a removal recorded there.
-    pub(crate) fn ignores_removal_by(&self, other: &Lineage) -> bool {
+    pub fn ignores_removal_by(&self, other: &Lineage) -> bool {
         if planted!("forced_restore_ignores_old_cluster") {
             return false;
         }

@@ -33,7 +33,6 @@ use super::{lease, members, records, status};
 use crate::command::Command;
 use crate::consensus::types::{Message, MessageBody, Payload};
 use crate::identity::{BootId, Identity};
-use crate::log::log;
 use crate::platform::{Clock, Elapsed, Platform, Timer, timeout};
 use crate::{planted, probe};
 
@@ -283,7 +282,7 @@ impl<I: Inbox> PeerService<I> {
     ) -> Result<Response<StreamEnd>, Status> {
         // etcd's words. The Bitnami image waits for them at each restart.
         let peer = format!("{:x}", from.member);
-        log!(info, peer, "established TCP streaming connection with remote peer");
+        tracing::info!(peer, "established TCP streaming connection with remote peer");
         let counts = self.traffic.with(from.member);
         let _connected = counts.connects(self.clock.now(), url_in(first)?);
         counts.announces(kind_in(first));

@@ -72,7 +72,7 @@ impl<I: Inbox> PeerListener<I> {
         self.starting().own = Some((identity, report, met));
     }
 
-    pub(crate) fn show_stake(&self, stake: Stake) {
+    pub fn show_stake(&self, stake: Stake) {
         self.starting().stake = Some(stake);
     }
 

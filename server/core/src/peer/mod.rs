@@ -173,7 +173,7 @@ impl Peers {
     }
 
     /// Like [`Peers::follow`], with all peer URLs of the other `members`.
-    pub(crate) fn follow_members(&self, members: &[MemberRecord]) {
+    pub fn follow_members(&self, members: &[MemberRecord]) {
         let Inner { own, platform, links, .. } = &*self.0;
         let others = members.iter().filter(|member| member.id != own.identity.member_id);
         links.follow(others.map(|member| (member.id, reach_all(&*platform.net, member))).collect());
@@ -262,35 +262,3 @@ impl Peers {
         .await
     }
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::AdvertisedState as Own;
-#[doc(hidden)]
-pub use self::BootState as Beginning;
-#[doc(hidden)]
-pub use self::ByteBudget as Allowance;
-#[doc(hidden)]
-pub use self::BytePermit as Share;
-#[doc(hidden)]
-pub use self::ConnectionSettings as WaySettings;
-#[doc(hidden)]
-pub use self::FirstIncarnations as FirstLives;
-#[doc(hidden)]
-pub use self::KnownPeers as Acquaintances;
-#[doc(hidden)]
-pub use self::LeaseQuery as LeaseQuestion;
-#[doc(hidden)]
-pub use self::PeerCounters as Counts;
-#[doc(hidden)]
-pub use self::PeerHello as Speaker;
-#[doc(hidden)]
-pub use self::PeerRegistry as Register;
-#[doc(hidden)]
-pub use self::PeerStatus as Standing;
-#[doc(hidden)]
-pub use self::RecordCopies as Lent;
-#[doc(hidden)]
-pub use self::RejectReason as Stranger;
-#[doc(hidden)]
-pub use self::Rejection as Disowned;

@@ -22,7 +22,6 @@ use super::rejection::{history_in, refused};
 use super::traffic::PeerCounters;
 use crate::consensus::types::NodeId;
 use crate::identity::Identity;
-use crate::log::log;
 use crate::platform::{Elapsed, Platform, Timer};
 use crate::transport::{Channel, Settings};
 use crate::{planted, probe};
@@ -193,7 +192,7 @@ impl<I: Inbox> Outbound<I> {
                 if clock.now() >= taken_at + self.keepalive_after {
                     self.reported.clear();
                     let addr = self.platform.net.place_of(self.channel.to());
-                    log!(info, to = format_args!("{:x}", self.to), %addr, "peer reached");
+                    tracing::info!(to = format_args!("{:x}", self.to), %addr, "peer reached");
                 }
             }
             if let Some(history) = self.own.shown.greeting(&mut greeted)
@@ -237,7 +236,7 @@ impl<I: Inbox> Outbound<I> {
         let (to, why) = (self.channel.to(), status.message());
         if self.reported.insert(to, why.to_owned()).is_none_or(|reported| reported != why) {
             let addr = self.platform.net.place_of(to);
-            log!(warn, to = format_args!("{:x}", self.to), %addr, why, "peer not reached");
+            tracing::warn!(to = format_args!("{:x}", self.to), %addr, why, "peer not reached");
         }
     }
 }

@@ -20,7 +20,6 @@ use super::outbound::snapshot_channel;
 use super::voucher::Voucher;
 use crate::consensus::types::Message;
 use crate::limits::SNAPSHOT_KEPT_BYTES_MAX;
-use crate::log::log;
 use crate::platform::{Clock, Elapsed, Platform, Timer, timeout};
 use crate::transport::Channel;
 use crate::{planted, probe};
@@ -71,7 +70,7 @@ pub(super) async fn snapshot(
         let now = platform.clock.now();
         let broken = *sending.broken.get_or_insert(now);
         if is_refusal(&status) || now.saturating_duration_since(broken) > SILENCE_MAX {
-            log!(info, to = format_args!("{:x}", message.to),
+            tracing::info!(to = format_args!("{:x}", message.to),
                 %status,
                 "snapshot transfer was rejected or timed out"
             );

@@ -142,12 +142,12 @@ impl PeerCounters {
         self.receive_failures.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn receive_failures(&self) -> u64 {
+    pub fn receive_failures(&self) -> u64 {
         self.receive_failures.load(Ordering::Relaxed)
     }
 
     /// Returns how often the peer's last inbound stream has ended.
-    pub(crate) fn disconnects(&self) -> u64 {
+    pub fn disconnects(&self) -> u64 {
         let connected = self.connected.lock().expect("lock poisoned");
         self.connections.load(Ordering::Relaxed) - u64::from(connected.strong_count() > 0)
     }

@@ -104,7 +104,7 @@ pub struct Wal {
     last_index: Index,
     poisoned: bool,
     /// Set while a running member owns the WAL.
-    pub(crate) meters: Option<Arc<Meters>>,
+    pub meters: Option<Arc<Meters>>,
 }
 
 impl Wal {

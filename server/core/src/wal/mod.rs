@@ -72,7 +72,3 @@ pub use segment::{is_recycled, own_paths, owner, segment_paths};
 
 /// Name of the WAL directory inside a member's data directory.
 pub const DIR: &str = "wal";
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::SweepResult as Swept;

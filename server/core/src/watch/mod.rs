@@ -42,13 +42,3 @@ pub use hub::Hub;
 pub use message::{NO_WATCHER, WatchBody, WatchRejected, WatchRequest, WatchResponse};
 pub use shared::{EventIds, SharedEvent};
 pub use stream::StreamId;
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::EventIds as Sharing;
-#[doc(hidden)]
-pub use self::LoadedHistory as Found;
-#[doc(hidden)]
-pub use self::PendingReads as Missing;
-#[doc(hidden)]
-pub use crate::limits::WatchLimits as Limits;

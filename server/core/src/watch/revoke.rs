@@ -15,11 +15,7 @@ impl Hub {
     }
 
     /// Ends each watcher of a stream whose range `check` denies, with a [`WatchBody::Rejected`] under its id.
-    pub(crate) fn revoke(
-        &mut self,
-        stream: StreamId,
-        check: impl Fn(&KeyRange) -> Result<(), AuthError>,
-    ) {
+    pub fn revoke(&mut self, stream: StreamId, check: impl Fn(&KeyRange) -> Result<(), AuthError>) {
         let Some(opened) = self.streams.get_mut(&stream) else { return };
         let denied: Vec<_> = (opened.watchers.iter())
             .filter_map(|(&id, watcher)| Some((id, check(&watcher.request.range).err()?)))

@@ -269,17 +269,3 @@ pub const fn is_one_of(names: &[&str], name: &str) -> bool {
     }
     index < names.len()
 }
-
-// Aliases for former names, kept for compatibility.
-#[doc(hidden)]
-pub use self::MemberStatus as Standing;
-#[doc(hidden)]
-pub use self::MessageKind as Word;
-#[doc(hidden)]
-pub use self::MessageSummary as Note;
-#[doc(hidden)]
-pub use self::RaftEvent as Talk;
-#[doc(hidden)]
-pub use self::RaftState as Own;
-#[doc(hidden)]
-pub use self::TracedMessage as Said;

@@ -62,11 +62,3 @@ pub fn secure_platform(data_dir: &Path, security: Security, syncs: Syncs) -> io:
         entropy: Arc::new(entropy::RealEntropy),
     })
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::ClientAuth as Guests;
-#[doc(hidden)]
-pub use self::ExternalNet as Outward;
-#[doc(hidden)]
-pub use self::TlsPolicy as Dialect;

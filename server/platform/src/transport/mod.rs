@@ -53,9 +53,5 @@ pub const PREFIX_BYTES: usize = 5;
 /// The names of the simulator's coverage probes that this module hits when it rejects a request.
 pub const REFUSAL_PROBES: [&str; 3] = [deadline::REFUSED, limit::REFUSED, read_timeout::REFUSED];
 
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::SendTimeout as Patience;
-
 #[cfg(test)]
 mod tests;

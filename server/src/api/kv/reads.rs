@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use http::Extensions;
 use mettle_core::command::{RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse};
-use mettle_core::internal::{HandleInternals as _, MetricsInternals as _};
 use mettle_core::node::Handle;
 use mettle_core::peer::BytePermit;
 use mettle_core::wire::IntoProto as _;

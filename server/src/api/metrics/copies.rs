@@ -1,6 +1,5 @@
 //! Metrics about arbiters and copies of the keys, which have no etcd equivalent.
 
-use mettle_core::internal::HandleInternals as _;
 use mettle_core::node::Handle;
 use mettle_core::node::membership::copies::Shortage;
 

@@ -4,7 +4,6 @@ use std::fmt::{Display, Write as _};
 use std::time::Duration;
 
 use mettle_core::histogram::{Distribution, Histogram, Summary};
-use mettle_core::internal::HistogramInternals as _;
 
 /// A metrics page under construction.
 #[derive(Default)]
@@ -31,7 +30,7 @@ impl Page {
 
     /// Writes the bucket, sum and count samples of a histogram.
     pub(in crate::api) fn times(&mut self, name: &str, labels: &str, times: &Histogram) {
-        self.distribution(name, labels, times.distribution());
+        self.distribution(name, labels, &times.distribution);
     }
 
     /// Writes a histogram without labels.

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use mettle_core::consensus::types::Index;
 use mettle_core::identity::BootId;
-use mettle_core::internal::StoreInternals as _;
 use mettle_core::mvcc::{Revision, Store, StoreError};
 use mettle_core::node::integrity::record_repair;
 use mettle_core::node::integrity::repair_stats::RepairMethod;

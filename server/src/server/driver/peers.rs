@@ -6,7 +6,6 @@ use std::time::Duration;
 use futures_util::future::{OptionFuture, join, join_all};
 use mettle_core::command::{Attributes, MemberRecord};
 use mettle_core::identity::BootId;
-use mettle_core::internal::ConfigInternals as _;
 use mettle_core::node::Fatal;
 use mettle_core::node::storage::snapshot;
 use mettle_core::peer::{self, BootState, Listing, PeerHello, Roster, reach};

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 
 use mettle_core::command::Lineage;
 use mettle_core::identity::Identity;
-use mettle_core::internal::HistoryInternals as _;
 use mettle_core::node::wait_reasons::Wait;
 use mettle_core::peer::{Caller, History, Roster};
 

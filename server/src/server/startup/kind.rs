@@ -1,7 +1,5 @@
 //! Keeps a member to its kind. A data member that returned as an arbiter would silently drop a copy of the keys.
 
-use mettle_core::internal::MemberKindInternals as _;
-
 use super::{Effect, Exit, Misfit, Part, Startup};
 
 impl Startup {

@@ -133,7 +133,8 @@ async fn a_large_store_migrates_from_etcd_and_back() {
     let file = etcd.path("backup.db");
     etcd.etcdctl(&["snapshot", "save", &file], "");
 
-    let mut ours = Cluster::restored_by(Binary::Mettled, Binary::Mettled, 1, &file, &["--reuse-revisions"]);
+    let mut ours =
+        Cluster::restored_by(Binary::Mettled, Binary::Mettled, 1, &file, &["--reuse-revisions"]);
     assert_eq!(content(&ours, &platform).await, before);
     let file = ours.path("backup.db");
     saved_killed(&mut ours, &file);

@@ -3,7 +3,7 @@
 use mettle_observe::model::Machine;
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_scenarios::fault::{Fault, ImageFault};
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 
 use super::{needs, no_match};
 use crate::context::RunContext;
@@ -11,7 +11,7 @@ use crate::context::RunContext;
 /// Returns the target, which then counts as damaged, or the reason to skip the fault.
 pub(super) fn resolve(
     run: &RunContext,
-    planned: &PlannedAction,
+    planned: &PlannedFault,
     view: ClusterView,
 ) -> Result<ResolvedTarget, String> {
     let within = within_budget(run, planned, view.clone());
@@ -28,22 +28,20 @@ pub(super) fn resolve(
 }
 
 /// Maintenance may cost a cluster its quorum or its data, so a run with it already predicts and recovers from both.
-fn may_exceed(run: &RunContext, planned: &PlannedAction) -> bool {
+fn may_exceed(run: &RunContext, planned: &PlannedFault) -> bool {
     run.spec.has_maintenance()
         && matches!(
-            planned.action.fault(),
-            Some(
-                Fault::Disk(_)
-                    | Fault::Image(
-                        ImageFault::Wipe | ImageFault::Lose { .. } | ImageFault::Rollback { .. }
-                    )
-            )
+            planned.fault,
+            Fault::Disk(_)
+                | Fault::Image(
+                    ImageFault::Wipe | ImageFault::Lose { .. } | ImageFault::Rollback { .. }
+                )
         )
 }
 
 fn within_budget(
     run: &RunContext,
-    planned: &PlannedAction,
+    planned: &PlannedFault,
     mut view: ClusterView,
 ) -> Result<ResolvedTarget, String> {
     let (candidates, voters) = (view.running.clone(), run.model().listed_voters().len());
@@ -55,7 +53,7 @@ fn within_budget(
         listed.is_some() && !flags.may_found_without(voters)
     });
     let mut resolved = view.resolve(planned.id, planned.target);
-    if planned.action.fault() == Some(&Fault::Image(ImageFault::Swap)) {
+    if planned.fault == Fault::Image(ImageFault::Swap) {
         resolved = resolved.and_then(|it| view.with_partner(planned.id, it, &candidates));
     }
     let resolved = resolved.ok_or_else(|| {

@@ -3,7 +3,7 @@
 use mettle_plans::inject::links::both;
 use mettle_reports::timeline::Topic;
 use mettle_scenarios::fault::{Fault, Group, ProcessFault};
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
 use mettle_world::net::LinkFault;
@@ -13,7 +13,7 @@ use crate::client::ClientProcesses;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
 
-pub(super) async fn run(run: &RunContext, planned: &PlannedAction, group: Group) {
+pub(super) async fn run(run: &RunContext, planned: &PlannedFault, group: Group) {
     let (processes, net, id) =
         (ClientProcesses::of(run.model()), &run.environment.net, FaultId(planned.id));
     let mut numbers = processes.numbers();
@@ -24,11 +24,9 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedAction, group: Group)
     let mut stream = run.environment.streams.open("fault-target", planned.id.into(), 0);
     let number = numbers[stream.below(numbers.len() as u64) as usize];
     let [kills, pauses] = [ProcessFault::Kill, ProcessFault::Pause]
-        .map(|it| i32::from(planned.action.fault() == Some(&Fault::Process(it))));
-    let (span, from_ns) = (
-        run.action_begins(planned, &run.view().against_rest(Vec::new())),
-        run.environment.now_ns(),
-    );
+        .map(|it| i32::from(planned.fault == Fault::Process(it)));
+    let (span, from_ns) =
+        (run.fault_begins(planned, &run.view().against_rest(Vec::new())), run.environment.now_ns());
     processes.add_faults(net, number, kills, pauses);
     if kills + pauses == 0 {
         // The proxy's clients still reach it.
@@ -45,7 +43,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedAction, group: Group)
     if kills + pauses > 0 || net.effect(id).bytes_held > 0 {
         run.ledger.effect(planned.id, Effect::Seen);
     }
-    let text = format!("{} of the {group} ({number})", planned.action.name());
+    let text = format!("{} of the {group} ({number})", planned.fault.word());
     run.model().annotate(Topic::Proxy, None, from_ns..run.environment.now_ns(), text);
-    run.action_ends(planned, span);
+    run.fault_ends(planned, span);
 }

@@ -34,32 +34,32 @@ mod start;
 mod witness;
 
 use mettle_plans::target::ResolvedTarget;
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::trace::Kind;
 
 use crate::context::RunContext;
 
 /// Starts a task for each planned action.
 pub(crate) fn start_all(context: &RunContext) -> Vec<tokio::task::JoinHandle<()>> {
-    let start = |planned: &PlannedAction| {
-        if let Some(registration) = registry::find(&planned.action) {
+    let start = |planned: &PlannedFault| {
+        if let Some(registration) = registry::find(&planned.fault) {
             (registration.scheduling.prepare)(context, planned);
         }
         tokio::spawn(run(context.clone(), planned.clone()))
     };
-    context.spec.actions.iter().map(start).collect()
+    context.spec.faults.iter().map(start).collect()
 }
 
 /// Runs one planned action from its trigger until it is healed.
-pub async fn run(run: RunContext, planned: PlannedAction) {
+pub async fn run(run: RunContext, planned: PlannedFault) {
     match run.target.adapt(&run.spec, &planned) {
         Ok(adapted) => {
             // A custom workload can run an action that is not in the plan.
-            (registry::of(&adapted.action).scheduling.prepare)(&run, &adapted);
+            (registry::of(&adapted.fault).scheduling.prepare)(&run, &adapted);
             mettle_faults::schedule(&run, adapted).await;
         }
         Err(reason) => {
-            run.model().not_checked(format!("the fault `{}`: {reason}", planned.action.name()));
+            run.model().not_checked(format!("the fault `{}`: {reason}", planned.fault.word()));
             skip(&run, planned.id, &reason);
         }
     }
@@ -68,7 +68,7 @@ pub async fn run(run: RunContext, planned: PlannedAction) {
 /// Injects a fault and heals it, and then ends its turn.
 async fn inject(
     run: RunContext,
-    planned: PlannedAction,
+    planned: PlannedFault,
     resolved: ResolvedTarget,
     turn: registry::Turn,
 ) {
@@ -78,7 +78,7 @@ async fn inject(
     }
     #[cfg(madsim)]
     let began_ns = run.environment.now_ns();
-    (registry::of(&planned.action).run)(&run, &planned, &resolved).await;
+    (registry::of(&planned.fault).run)(&run, &planned, &resolved).await;
     drop(turn);
     #[cfg(madsim)]
     repair::watch(&run, &planned, &resolved.group, began_ns).await;
@@ -97,15 +97,15 @@ pub(crate) fn skip(run: &RunContext, id: u32, reason: &str) {
 }
 
 /// Resolves the fault's target in the current cluster state, or returns the reason to skip the fault.
-fn resolve(run: &RunContext, planned: &PlannedAction) -> Result<ResolvedTarget, String> {
-    let kind = planned.action.kind();
+fn resolve(run: &RunContext, planned: &PlannedFault) -> Result<ResolvedTarget, String> {
+    let kind = planned.fault.kind();
     let mut view = run.view();
-    view.struck = planned.involved(run);
+    view.struck = mettle_plans::inject::start::involved(run, planned);
     if kind.targets.strikes_stopped {
         let gone = run.cluster.gone();
         view.running = view.members.iter().copied().filter(|m| !gone.contains(m)).collect();
     }
-    if planned.action.damages() {
+    if planned.fault.damages() {
         return budget::resolve(run, planned, view);
     }
     let resolved = view.resolve(planned.id, planned.target).ok_or_else(|| no_match(planned))?;
@@ -113,6 +113,6 @@ fn resolve(run: &RunContext, planned: &PlannedAction) -> Result<ResolvedTarget, 
     Ok(resolved)
 }
 
-fn no_match(planned: &PlannedAction) -> String {
+fn no_match(planned: &PlannedFault) -> String {
     format!("{}: no member matches the target", planned.target)
 }

@@ -3,7 +3,7 @@
 use mettle_observe::model::Impairment::{Displaced, Downgrading, Maintained, Moving, Stopped};
 use mettle_observe::model::Role;
 use mettle_scenarios::needs::{self, Need};
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::member::Member;
 
 use super::witness;
@@ -12,7 +12,7 @@ use crate::context::RunContext;
 /// Returns the reason to skip an action on `group` now, if there is one.
 pub(super) fn check(
     run: &RunContext,
-    planned: &PlannedAction,
+    planned: &PlannedFault,
     group: &[Member],
 ) -> Result<(), String> {
     let (model, now_ns) = (run.model(), run.environment.now_ns());
@@ -27,7 +27,7 @@ pub(super) fn check(
         Need::Witness => !witness::is_missing(run, planned),
         _ => unreachable!("no action needs {need:?}"),
     };
-    let unmet = needs::of(planned.action.kind()).into_iter().find(|need| !is_met(need));
+    let unmet = needs::of(planned.fault.kind()).into_iter().find(|need| !is_met(need));
     unmet.map_or(Ok(()), |need| Err(format!("it needs {}", need.description())))
 }
 

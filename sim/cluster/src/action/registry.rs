@@ -2,20 +2,21 @@
 
 use futures_util::future::BoxFuture;
 use mettle_plans::target::ResolvedTarget;
-use mettle_spec::{Action, PlannedAction};
+use mettle_scenarios::fault::Fault;
+use mettle_scenarios::plan::PlannedFault;
 
 use crate::context::RunContext;
 
 /// Performs an action on its resolved target, and returns when it is healed.
 type Handler =
-    for<'a> fn(&'a RunContext, &'a PlannedAction, &'a ResolvedTarget) -> BoxFuture<'a, ()>;
+    for<'a> fn(&'a RunContext, &'a PlannedFault, &'a ResolvedTarget) -> BoxFuture<'a, ()>;
 
 /// Keeps conflicting actions from starting until it is dropped.
 pub(super) type Turn = Box<dyn Send>;
 
-/// The code of one declared action, or of one released family.
+/// The code of one declared action, or of one family.
 pub(super) struct Registration {
-    pub(super) handles: fn(&Action) -> bool,
+    pub(super) handles: fn(&Fault) -> bool,
     pub(super) scheduling: Scheduling,
     pub(super) run: Handler,
 }
@@ -25,11 +26,11 @@ inventory::collect!(Registration);
 /// The steps before an action runs.
 pub(super) struct Scheduling {
     /// Starts what the action needs from the beginning of the traffic. It may be called repeatedly.
-    pub(super) prepare: fn(&RunContext, &PlannedAction),
+    pub(super) prepare: fn(&RunContext, &PlannedFault),
     /// Waits until no conflicting action is in progress.
     pub(super) admit: fn(&RunContext) -> BoxFuture<'_, Turn>,
     /// Chooses the target and checks the action's needs, or returns the reason to skip it.
-    pub(super) resolve: fn(&RunContext, &PlannedAction) -> Result<ResolvedTarget, String>,
+    pub(super) resolve: fn(&RunContext, &PlannedFault) -> Result<ResolvedTarget, String>,
 }
 
 impl Scheduling {
@@ -42,18 +43,18 @@ impl Scheduling {
 }
 
 /// Returns `None` if this build cannot run the action. There is only one match, so the order of linking does not matter.
-pub(super) fn find(action: &Action) -> Option<&'static Registration> {
+pub(super) fn find(action: &Fault) -> Option<&'static Registration> {
     inventory::iter::<Registration>().find(|it| (it.handles)(action))
 }
 
 /// Like [`find`], for an action that the target has accepted.
-pub(super) fn of(action: &Action) -> &'static Registration {
-    find(action).unwrap_or_else(|| panic!("this build cannot run `{}`", action.name()))
+pub(super) fn of(action: &Fault) -> &'static Registration {
+    find(action).unwrap_or_else(|| panic!("this build cannot run `{}`", action.word()))
 }
 
 /// Adds an action to the program: `register!(DECLARATION => function)`, optionally with its [`Scheduling`].
 ///
-/// The function is an `async fn(&RunContext, &PlannedAction, &[Member])`, which acts on these members. The action's
+/// The function is an `async fn(&RunContext, &PlannedFault, &[Member])`, which acts on these members. The action's
 /// impairments and exemptions end when it returns. If it exists only in simulation, put `#[cfg(madsim)]` before its
 /// name and set `only_simulated`, so that a run on real processes still reads the action, and skips it.
 macro_rules! register {
@@ -65,30 +66,29 @@ macro_rules! register {
 
         $(#[$cfg])?
         inventory::submit!($crate::action::registry::Registration {
-            handles: |action| action.name() == $declaration.name,
+            handles: |action| action.word() == $declaration.name,
             scheduling: $scheduling,
             run: |run, planned, resolved| Box::pin(async move {
-                let span = run.action_begins(planned, resolved);
+                let span = run.fault_begins(planned, resolved);
                 $function(run, planned, &resolved.group).await;
-                run.action_ends(planned, span);
+                run.fault_ends(planned, span);
             }),
         });
     };
 }
 
-/// Registers the function that runs all variants of a released fault enum, and optionally their [`Scheduling`].
+/// Registers the function that runs all variants of a fault enum, and optionally their [`Scheduling`].
 macro_rules! register_family {
     ($family:path => $function:path) => {
         register_family!($family => $function, $crate::action::registry::Scheduling::CONCURRENT);
     };
     ($family:path => $function:path, $scheduling:expr) => {
         inventory::submit!($crate::action::registry::Registration {
-            handles: |action| matches!(action.fault(), Some($family(_))),
+            handles: |action| matches!(action, $family(_)),
             scheduling: $scheduling,
             run: |run, planned, resolved| Box::pin(async move {
-                let planned = planned.released().expect("`handles` accepted it");
                 let $family(fault) = &planned.fault else { unreachable!("`handles` accepted it") };
-                $function(run, &planned, resolved, fault).await;
+                $function(run, planned, resolved, fault).await;
             }),
         });
     };
@@ -110,8 +110,8 @@ mod tests {
             let probe = if kind.word == "crash_at" { "probe = 'log cut'" } else { "" };
             let plan =
                 test_plan(&format!("members = 5\n[[fault]]\nkind = '{}'\n{probe}", kind.word));
-            let action = Action::from(&plan.faults[0].fault);
-            let handlers = inventory::iter::<Registration>().filter(|it| (it.handles)(&action));
+            let action = &plan.faults[0].fault;
+            let handlers = inventory::iter::<Registration>().filter(|it| (it.handles)(action));
             assert_eq!(handlers.count(), 1, "{}", kind.word);
         }
     }

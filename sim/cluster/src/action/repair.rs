@@ -17,7 +17,7 @@ use mettle_observe::model::Impairment;
 use mettle_observe::status::Replaced;
 use mettle_observe::wal;
 use mettle_scenarios::fault::{Fault, ProcessFault};
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::disk::{DiskEffect, FileClass};
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
@@ -41,19 +41,19 @@ struct Damage {
 /// Waits until a fault that began at `began_ns` is repaired at each member of `group`, or until the traffic ends.
 pub(super) async fn watch(
     run: &RunContext,
-    planned: &PlannedAction,
+    planned: &PlannedFault,
     group: &[Member],
     began_ns: u64,
 ) {
     // An unrestricted plan may have damaged a quorum, and then no peer is a reliable source for a repair.
-    if !planned.action.damages() || run.spec.unrestricted {
+    if !planned.fault.damages() || run.spec.unrestricted {
         return;
     }
-    let fault = planned.action.fault();
-    let is_by_operator = matches!(fault, Some(Fault::Operator(_)));
+    let fault = &planned.fault;
+    let is_by_operator = matches!(fault, Fault::Operator(_));
     // These faults end only after the files were replaced, so count from their beginning.
     let ends_late =
-        is_by_operator || matches!(fault, Some(Fault::Process(ProcessFault::AlterState { .. })));
+        is_by_operator || matches!(fault, Fault::Process(ProcessFault::AlterState { .. }));
     let since_ns = if ends_late { began_ns } else { run.environment.now_ns() };
     await_repair(run, Damage { id: FaultId(planned.id), is_by_operator, since_ns }, group).await;
 }

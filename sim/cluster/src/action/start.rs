@@ -7,8 +7,8 @@ use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::fault::Trigger;
 #[cfg(madsim)]
 use mettle_scenarios::fault::{Fault, Group, Target};
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::probes;
-use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
 use tokio::sync::oneshot;
 
@@ -16,14 +16,14 @@ use super::registry::{self, Turn};
 use crate::context::RunContext;
 
 impl Scheduler for RunContext {
-    type Planned = PlannedAction;
+    type Planned = PlannedFault;
     type Turn = Turn;
 
-    async fn await_start(&self, planned: PlannedAction) -> Option<PlannedAction> {
-        if let Some(at_ns) = planned.due(self).await {
+    async fn await_start(&self, planned: PlannedFault) -> Option<PlannedFault> {
+        if let Some(at_ns) = mettle_plans::inject::start::due(self, &planned).await {
             #[cfg(madsim)]
             let at_ns = await_restart(self, &planned).await.unwrap_or(at_ns);
-            return Some(PlannedAction { at_ns, ..planned });
+            return Some(PlannedFault { at_ns, ..planned });
         }
         let awaited = match planned.trigger() {
             Some(Trigger::Probe(id)) => format!("`{}`", Trigger::Probe(probes::name(id).into())),
@@ -35,20 +35,20 @@ impl Scheduler for RunContext {
         None
     }
 
-    async fn admit(&self, planned: &PlannedAction) -> Option<Turn> {
-        Some((registry::of(&planned.action).scheduling.admit)(self).await)
+    async fn admit(&self, planned: &PlannedFault) -> Option<Turn> {
+        Some((registry::of(&planned.fault).scheduling.admit)(self).await)
     }
 
-    fn resolve(&self, planned: &PlannedAction) -> Option<ResolvedTarget> {
+    fn resolve(&self, planned: &PlannedFault) -> Option<ResolvedTarget> {
         // A fault of a client process affects no member.
         if cfg!(madsim) && planned.target.client().is_some() {
             return Some(ResolvedTarget { group: Vec::new(), rest: Vec::new(), link: false });
         }
-        let resolved = (registry::of(&planned.action).scheduling.resolve)(self, planned);
+        let resolved = (registry::of(&planned.fault).scheduling.resolve)(self, planned);
         resolved.inspect_err(|reason| super::skip(self, planned.id, reason)).ok()
     }
 
-    async fn inject(&self, planned: PlannedAction, resolved: ResolvedTarget, turn: Turn) {
+    async fn inject(&self, planned: PlannedFault, resolved: ResolvedTarget, turn: Turn) {
         super::inject(self.clone(), planned, resolved, turn).await;
     }
 }
@@ -56,12 +56,13 @@ impl Scheduler for RunContext {
 /// If a fault targets members that earlier faults hit, and all are down, waits for as long as the fault may until one
 /// restarts. Returns the time if it waited.
 #[cfg(madsim)]
-async fn await_restart(run: &RunContext, planned: &PlannedAction) -> Option<u64> {
-    let (until_ns, struck) = (planned.start.as_ref()?.until_ns, planned.involved(run));
+async fn await_restart(run: &RunContext, planned: &PlannedFault) -> Option<u64> {
+    let (until_ns, struck) =
+        (planned.start.as_ref()?.until_ns, mettle_plans::inject::start::involved(run, planned));
     let waits = planned.target == Target::Group(Group::Struck)
         && !struck.is_empty()
-        && !planned.action.kind().targets.strikes_stopped
-        && !matches!(planned.action.fault(), Some(Fault::Maintenance(_)));
+        && !planned.fault.kind().targets.strikes_stopped
+        && !matches!(planned.fault, Fault::Maintenance(_));
     let mut now_ns = None;
     while waits && !run.cluster.running().iter().any(|it| struck.contains(it)) {
         tokio::select! {

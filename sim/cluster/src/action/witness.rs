@@ -10,7 +10,7 @@ use std::ops::Range;
 
 use mettle_kinds::released::{EARLY_END, EPILOGUE, RAFT_CORE, RECOVERY_DRILL};
 use mettle_scenarios::fault::{DiskFault, Fault, ImageFault, ProcessFault};
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 #[cfg(madsim)]
 use mettle_world::member::Member;
 
@@ -26,12 +26,12 @@ const CATCH_UP_NS: u64 = 5_000_000_000;
 pub(super) const REPLACED_WITHIN_HEARTBEATS: u64 = 500;
 
 /// Returns whether a disk rollback or an alteration would have no witness now. `false` for all other faults.
-pub(super) fn is_missing(run: &RunContext, planned: &PlannedAction) -> bool {
-    let (before_ns, after_ns) = match planned.action.fault() {
-        Some(Fault::Image(ImageFault::Rollback { age_ns })) if !run.spec.has_maintenance() => {
+pub(super) fn is_missing(run: &RunContext, planned: &PlannedFault) -> bool {
+    let (before_ns, after_ns) = match &planned.fault {
+        Fault::Image(ImageFault::Rollback { age_ns }) if !run.spec.has_maintenance() => {
             (0, age_ns + planned.duration_ns + RECONNECT_NS)
         }
-        Some(Fault::Process(ProcessFault::AlterState { .. })) => {
+        Fault::Process(ProcessFault::AlterState { .. }) => {
             (CATCH_UP_NS, REPLACED_WITHIN_HEARTBEATS * run.spec.cluster.heartbeat_ms * 1_000_000)
         }
         _ => return false,
@@ -56,22 +56,22 @@ pub(super) fn skip_unwitnessed(run: &RunContext, id: u32, group: &[Member], down
 fn is_missing_within(run: &RunContext, fault: u32, before_ns: u64, after_ns: u64) -> bool {
     let now_ns = run.environment.now_ns();
     let time = now_ns.saturating_sub(before_ns)..now_ns + after_ns;
-    !run.spec.unrestricted && may_interfere(&run.spec.actions, fault, time)
+    !run.spec.unrestricted && may_interfere(&run.spec.faults, fault, time)
 }
 
 /// Returns whether a fault other than `this` may stop a witness, or cut the link to it, during `time`.
-fn may_interfere(actions: &[PlannedAction], this: u32, time: Range<u64>) -> bool {
+fn may_interfere(actions: &[PlannedFault], this: u32, time: Range<u64>) -> bool {
     actions.iter().any(|other| {
         let latest_ns = other.start.as_ref().map_or(other.at_ns, |start| start.until_ns);
         // An ignored fsync loses nothing until the power fails.
         let is_harmless = matches!(
-            other.action.fault(),
-            Some(Fault::Client(_) | Fault::Clock(_) | Fault::Disk(DiskFault::LyingSync { .. }))
+            other.fault,
+            Fault::Client(_) | Fault::Clock(_) | Fault::Disk(DiskFault::LyingSync { .. })
         );
         other.id != this
             && !is_harmless
             // These follow the history.
-            && ![RECOVERY_DRILL.name, EPILOGUE.name, EARLY_END.name, RAFT_CORE.name].contains(&other.action.name())
+            && ![RECOVERY_DRILL.name, EPILOGUE.name, EARLY_END.name, RAFT_CORE.name].contains(&other.fault.word())
             && other.at_ns < time.end
             && time.start <= latest_ns + other.duration_ns
     })
@@ -85,9 +85,9 @@ mod tests {
 
     #[test]
     fn only_another_fault_in_that_time_counts() {
-        let kill = PlannedAction {
+        let kill = PlannedFault {
             id: 1,
-            action: mettle_spec::Action::Fault(ProcessFault::Kill.into()),
+            fault: ProcessFault::Kill.into(),
             target: Target::Group(Group::Any),
             at_ns: 50,
             duration_ns: 10,

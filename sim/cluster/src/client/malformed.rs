@@ -87,11 +87,6 @@ impl MalformedRequest {
 }
 
 impl Client {
-    /// Returns whether the request is invalid for this cluster. `Misaddressed` needs a separate gateway port.
-    pub fn can_ask(&self, unfit: MalformedRequest) -> bool {
-        self.place.is_http_apart || !matches!(unfit, MalformedRequest::Misaddressed)
-    }
-
     /// Sends the invalid request. Returns `Ok` if the member accepted it, which is a bug.
     pub async fn ask_unfit(
         &self,

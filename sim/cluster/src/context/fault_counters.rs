@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::disk::DiskHandle;
 use mettle_world::net::NetEffect;
 use mettle_world::stream::FaultId;
@@ -14,13 +14,13 @@ use serde_json::Value;
 
 /// Returns the non-zero counters, keyed by the kind of fault and the counter's name.
 pub(crate) fn of(
-    actions: &[PlannedAction],
+    actions: &[PlannedFault],
     net: &dyn Fn(FaultId) -> NetEffect,
     disks: &DiskHandle,
 ) -> BTreeMap<String, u64> {
     let mut sums = BTreeMap::new();
     for planned in actions {
-        let (id, word) = (FaultId(planned.id), planned.action.name());
+        let (id, word) = (FaultId(planned.id), planned.fault.word());
         add(&mut sums, word, &net(id));
         add(&mut sums, word, &disks.effect(id));
         for loss in disks.power_losses(id) {

@@ -22,10 +22,11 @@ use mettle_plans::inject::cut;
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_platform::BoxFuture;
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset, Trigger};
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::tape::Step;
 use mettle_scenarios::{checks, time::MILLISECOND};
-use mettle_spec::{PlannedAction, RunSpec};
+use mettle_spec::RunSpec;
 #[cfg(madsim)]
 use mettle_world::environment::Environment;
 use mettle_world::host::ClientNumber;
@@ -108,7 +109,7 @@ impl RunContext {
 
     /// Returns whether clients add the edge cases that only the simulated Mettle is known to support.
     pub(crate) fn has_edge_cases(&self) -> bool {
-        self.spec.edge_cases && self.capabilities().handles_edge_cases
+        self.spec.traffic.weights.edge_cases && self.capabilities().handles_edge_cases
     }
 
     pub(crate) fn has_scripted_rpcs(&self) -> bool {
@@ -218,8 +219,10 @@ impl RunContext {
     /// Returns whether the plan damages a disk that stays in use. A member that an operator replaces gets a new disk.
     #[cfg(madsim)]
     pub fn plan_damages_disks(&self) -> bool {
-        let mut actions = self.spec.actions.iter().map(|planned| &planned.action);
-        actions.any(|it| it.damages() && !matches!(it.fault(), Some(Fault::Operator(_))))
+        self.spec
+            .faults
+            .iter()
+            .any(|it| it.fault.damages() && !matches!(it.fault, Fault::Operator(_)))
     }
 
     /// Returns whether faults have left no quorum of undamaged disks, as only an unrestricted plan allows.
@@ -321,10 +324,10 @@ impl RunContext {
     }
 
     /// Records that an action starts, and fires the triggers that wait for it.
-    pub(crate) fn action_begins(&self, planned: &PlannedAction, resolved: &ResolvedTarget) -> Span {
-        let (id, name) = (planned.id, planned.action.name());
+    pub(crate) fn fault_begins(&self, planned: &PlannedFault, resolved: &ResolvedTarget) -> Span {
+        let (id, name) = (planned.id, planned.fault.word());
         let (members, streams) = (self.spec.members, self.environment.streams);
-        let of_members = planned.action.fault().filter(|_| planned.target.client().is_none());
+        let of_members = planned.target.client().is_none().then_some(&planned.fault);
         let sides = of_members.and_then(|fault| cut::sides(fault, id, resolved, members, streams));
         let target = sides.clone().unwrap_or_else(|| target_name(planned, resolved));
         self.note(Kind::Fault, format_args!("{id} {name} begins: {target}"));
@@ -344,18 +347,18 @@ impl RunContext {
     }
 
     /// Records that an action has ended, and fires the triggers that wait for that.
-    pub(crate) fn action_ends(&self, planned: &PlannedAction, span: Span) {
-        let (id, name) = (planned.id, planned.action.name());
+    pub(crate) fn fault_ends(&self, planned: &PlannedFault, span: Span) {
+        let (id, name) = (planned.id, planned.fault.word());
         self.note(Kind::Fault, format_args!("{id} {name} ends"));
         // Operations that started on a slow disk finish late, so the exemption lasts until they complete.
-        let slow_until_ns = match planned.action.fault() {
-            Some(Fault::Disk(_)) => self.environment.disk.effect(FaultId(id)).slow_until_ns,
+        let slow_until_ns = match planned.fault {
+            Fault::Disk(_) => self.environment.disk.effect(FaultId(id)).slow_until_ns,
             _ => 0,
         };
         let now_ns = self.now_ns();
         self.ledger.healed(span, now_ns.max(slow_until_ns));
-        if let Some(Fault::Network(NetworkFault::Reset { how: Reset::HalfOpen | Reset::Silent })) =
-            planned.action.fault()
+        if let Fault::Network(NetworkFault::Reset { how: Reset::HalfOpen | Reset::Silent }) =
+            planned.fault
         {
             let silence_ns = client::notices_silence_ns(self.spec.cluster.election_ms);
             self.ledger.noticed(span, now_ns + silence_ns);

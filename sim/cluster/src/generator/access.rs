@@ -243,7 +243,7 @@ pub(crate) fn draw(spec: &RunSpec, streams: Streams) -> Vec<Step> {
         begin_ns += stream.below(spec.duration_ns * 2 / 5 + 1);
         steps.push(step(Step::ACCESS_CLIENTS.start, 1, begin_ns, &mut stream, Action::SetUp));
     }
-    let (salt, has_more) = (spec.salt, cfg!(madsim) && spec.edge_cases);
+    let (salt, has_more) = (spec.salt, cfg!(madsim) && spec.traffic.weights.edge_cases);
     let mut stream = streams.open("access lanes", salt, 0);
     let optional =
         OPTIONAL_LANES.map(|(lane, runs)| (has_more && stream.below(4) < runs).then_some(lane));

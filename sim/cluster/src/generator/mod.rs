@@ -84,17 +84,7 @@ pub struct Generator {
 impl Generator {
     /// Creates the generator for `lane`.
     pub fn new(streams: Streams, lane: LaneNumber, traffic: &Traffic) -> Generator {
-        let (traffic, edge_cases) = mettle_spec::split_edge_cases(traffic);
-        Generator::with_edge_cases(streams, lane, traffic, edge_cases)
-    }
-
-    /// Like [`Generator::new`], for the traffic of a `RunSpec`.
-    pub(crate) fn with_edge_cases(
-        streams: Streams,
-        lane: LaneNumber,
-        traffic: Traffic,
-        edge_cases: bool,
-    ) -> Generator {
+        let (traffic, edge_cases) = (traffic.clone(), traffic.weights.edge_cases);
         let mut reads = streams.open("traffic-reader", lane.client.get().into(), 0);
         // Client 1 is never read-only, so that every run has a writer.
         let is_reader = lane.client.get() > 1 && reads.below(1000) < traffic.calls.readers_permille;

@@ -19,7 +19,6 @@ pub struct Watcher {
     keys: KeyNames,
     members: u32,
     traffic: Traffic,
-    edge_cases: bool,
 }
 
 /// The plan for one watch stream, from creation to close.
@@ -130,20 +129,8 @@ impl Start {
 impl Watcher {
     /// Creates the generator for watch client number `watcher`.
     pub fn new(streams: Streams, watcher: u64, traffic: &Traffic, members: u32) -> Watcher {
-        let (traffic, edge_cases) = mettle_spec::split_edge_cases(traffic);
-        Watcher::with_edge_cases(streams, watcher, traffic, members, edge_cases)
-    }
-
-    /// Like [`Watcher::new`], for the traffic of a `RunSpec`.
-    pub(crate) fn with_edge_cases(
-        streams: Streams,
-        watcher: u64,
-        traffic: Traffic,
-        members: u32,
-        edge_cases: bool,
-    ) -> Watcher {
-        let keys = KeyNames::new(&traffic);
-        Watcher { streams, number: watcher, ordinal: 0, keys, members, traffic, edge_cases }
+        let keys = KeyNames::new(traffic);
+        Watcher { streams, number: watcher, ordinal: 0, keys, members, traffic: traffic.clone() }
     }
 
     /// Returns the plan for the next watch stream.
@@ -178,7 +165,7 @@ impl Watcher {
             stops_reading,
             needs_leader,
         };
-        if self.edge_cases {
+        if self.traffic.weights.edge_cases {
             self.add_edge_cases(&mut plan, &mut stream);
         }
         plan

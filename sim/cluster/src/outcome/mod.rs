@@ -7,7 +7,7 @@ use std::sync::Mutex;
 
 use mettle_checker::context::WireForms;
 use mettle_checker::history;
-use mettle_checker::service::{Call, Candidacy, Exemption, FaultSpan};
+use mettle_checker::service::{Call, Candidacy, Exemption};
 use mettle_observe::check::ReportedFact;
 use mettle_observe::model::Model;
 pub use mettle_observe::violation::Violation;
@@ -50,8 +50,6 @@ pub struct Outcome {
     pub timeline: Timeline,
     /// The periods in which members were exempt from the availability checks.
     pub exemptions: Vec<Exemption>,
-    /// The exemptions caused by faults, converted to the older `FaultSpan` type.
-    pub strikes: Vec<FaultSpan>,
     /// The candidates that started each term. `None` for real processes.
     pub candidacies: Option<Vec<Candidacy>>,
     /// The members that restarted after a fault replaced their files.

@@ -13,8 +13,7 @@ pub(super) const PHASE: Phase =
 fn end(progress: &Progress<'_>) -> Step {
     let run = progress.attempt.run;
     let mut result = None;
-    for request in run.spec.actions.iter().filter(|planned| planned.action.name() == EARLY_END.name)
-    {
+    for request in run.spec.faults.iter().filter(|planned| planned.fault.word() == EARLY_END.name) {
         run.ledger.effect(request.id, Effect::Seen);
         let reason =
             "`early_end` skips the quiet period, the recovery, the lengths of the logs, and all later tests".to_owned();

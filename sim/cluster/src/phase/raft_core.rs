@@ -19,8 +19,7 @@ pub(super) const PHASE: Phase = Phase {
 };
 
 fn play_all(run: &RunContext) {
-    for request in run.spec.actions.iter().filter(|planned| planned.action.name() == RAFT_CORE.name)
-    {
+    for request in run.spec.faults.iter().filter(|planned| planned.fault.word() == RAFT_CORE.name) {
         let mut stream = run.environment.streams.open(RAFT_CORE.name, request.id.into(), 0);
         let mut examined = BTreeMap::new();
         run.ledger.effect(request.id, Effect::Seen);

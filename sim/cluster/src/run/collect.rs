@@ -12,9 +12,9 @@ use crate::outcome::{Outcome, Violation, with_sent};
 pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
     let RunContext { spec, environment, recorder, ledger, .. } = run;
     outcome.timeline.faults = ledger.spans();
-    (outcome.exemptions, outcome.strikes) = (ledger.exemptions(), ledger.strikes());
+    outcome.exemptions = ledger.exemptions();
     outcome.consequences =
-        fault_counters::of(&spec.actions, &|id| environment.net.effect(id), &environment.disk);
+        fault_counters::of(&spec.faults, &|id| environment.net.effect(id), &environment.disk);
     outcome.operations = recorder.operations();
     outcome.records = recorder.take();
     check_administration(run, &outcome.records);

@@ -109,7 +109,7 @@ fn outcome(run: &RunContext, stalls: &Stalls, end_ns: u64) -> Outcome {
     let disks = &run.environment.disk;
     let mut outcome = Outcome {
         is_from_outside: true,
-        faults: run.ledger.action_counts(&run.spec.actions, &run.recorder, disks, &|_, _| false),
+        faults: run.ledger.counts(&run.spec.faults, &run.recorder, disks, &|_, _| false),
         trace: run.environment.trace.take_lines(),
         tape: run.workload_recorder.take(),
         ..Outcome::default()

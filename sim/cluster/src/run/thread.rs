@@ -308,7 +308,7 @@ fn outcome(spec: &RunSpec, collected: &Collected, trace: &Trace) -> Outcome {
             run.observer.read_since(member, since_ns).is_some() || exits.iter().any(ended)
         };
         let disks = &run.environment.disk;
-        outcome.faults = run.ledger.action_counts(&spec.actions, &run.recorder, disks, &started);
+        outcome.faults = run.ledger.counts(&spec.faults, &run.recorder, disks, &started);
         run.ledger.stalled(disks, spec.members);
         run.ledger.exempt_corrupted(&run.environment.net, spec.cluster.election_ms);
         let damaged = Member::all(spec.members).flat_map(|member| {

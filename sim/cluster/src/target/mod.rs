@@ -24,9 +24,10 @@ use mettle_observe::{model::Flags, observer};
 use mettle_plans::planner;
 use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::directed::DirectedTest;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario};
-use mettle_spec::{PlannedAction, RunSpec};
+use mettle_spec::RunSpec;
 #[cfg(madsim)]
 use mettle_world::{environment::Environment, member::Member};
 
@@ -95,7 +96,7 @@ pub trait Target: Send + Sync + 'static {
     }
 
     /// Returns the form of a fault that applies to this server, or the reason to skip it.
-    fn adapt(&self, _spec: &RunSpec, planned: &PlannedAction) -> Result<PlannedAction, String> {
+    fn adapt(&self, _spec: &RunSpec, planned: &PlannedFault) -> Result<PlannedFault, String> {
         executable::refuse_own_faults(planned)
     }
 

@@ -173,7 +173,7 @@ fn check_each_epoch(whole: &Run<'_>, model: &Model) -> Availability {
             end_ns: time.end,
             ..*whole
         };
-        let mut part = service::check_with_voters(&run, &voters, arbiter);
+        let mut part = service::check(&run, &voters, arbiter);
         for (check, earlier) in part.checks.iter_mut().zip(sum.checks) {
             check.examined += earlier.examined;
             check.finding = earlier.finding.or(check.finding.take());

@@ -28,12 +28,12 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     let Finished { spec, outcome, ledger, .. } = run;
     let required = |key| spec.floor.traffic.get(key).copied().unwrap_or(0);
     let mut steps: BTreeMap<_, Vec<_>> = BTreeMap::new();
-    for (planned, count) in spec.actions.iter().zip(&outcome.faults) {
+    for (planned, count) in spec.faults.iter().zip(&outcome.faults) {
         // `real` is documented to run a scenario without the faults that it cannot inject.
         if outcome.is_from_outside
             && let Err(why) = crate::target::real::can_inject(planned)
         {
-            ledger.model().not_checked(format!("the fault `{}`: {why}", planned.action.name()));
+            ledger.model().not_checked(format!("the fault `{}`: {why}", planned.fault.word()));
             continue;
         }
         let step = (rule_of(planned.id), step_of(planned.id));
@@ -45,7 +45,7 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
     });
     let steps = steps.into_iter().map(|((rule, step), repeats)| {
         let (planned, _) = repeats[0];
-        let (word, reason) = (planned.action.name(), ledger.reason(planned.id));
+        let (word, reason) = (planned.fault.word(), ledger.reason(planned.id));
         let reason =
             reason.as_deref().unwrap_or("its target never reached the state that it acts on");
         format!("step {} of [[fault]] {rule} (`{word}`) did not run: {reason}", step + 1)
@@ -77,12 +77,10 @@ pub(super) fn unrun(run: Finished<'_>) -> Vec<String> {
 pub(crate) fn worked(Finished { spec, outcome, .. }: Finished<'_>) -> Vec<u32> {
     use ProcessFault::{Kill, Pause, PowerLoss, PowerLossMany, Stop, Suspend};
     let needs_effect = spec.floor.traffic.contains_key(Floor::WRITTEN_FAULTS);
-    let worked = spec.actions.iter().zip(&outcome.faults).filter(|(planned, count)| {
+    let worked = spec.faults.iter().zip(&outcome.faults).filter(|(planned, count)| {
         let only_stops = matches!(
-            planned.action.fault(),
-            Some(Fault::Process(
-                Kill | Stop | Pause | Suspend | PowerLoss { .. } | PowerLossMany { .. }
-            ))
+            planned.fault,
+            Fault::Process(Kill | Stop | Pause | Suspend | PowerLoss { .. } | PowerLossMany { .. })
         );
         count.effect > 0 || count.fired > 0 && (only_stops || !needs_effect)
     });
@@ -221,7 +219,7 @@ pub(super) fn describe(run: Finished<'_>, verdict: &mut Verdict) {
 
 /// Says how the disks differed from those of today's Linux. Those of `mettled` always may.
 fn unusual_disk(Finished { spec, outcome, target, .. }: Finished<'_>) -> Option<String> {
-    let counts = || spec.actions.iter().zip(&outcome.faults);
+    let counts = || spec.faults.iter().zip(&outcome.faults);
     let had_effect = |id| counts().any(|(planned, count)| planned.id == id && count.effect > 0);
     failed_syncs::unlike_linux(spec.plan(), had_effect).filter(|_| !target.is_mettled())
 }

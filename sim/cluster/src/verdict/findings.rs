@@ -73,7 +73,7 @@ pub(super) fn verdict(
     }
     let mut findings = by_cause(broken, observed);
     findings.extend(convergence(outcome));
-    if *scope == Scope::Executable && !spec.faults().any(cuts_power) {
+    if *scope == Scope::Executable && !spec.faults.iter().any(|it| cuts_power(&it.fault)) {
         // Some releases acknowledge every write early, and only a power loss makes that the cause of anything else.
         let early = checks::long_name(checks::COMMITTED_DURABLE);
         findings.sort_by_key(|it| it.checker == early);

@@ -63,8 +63,7 @@ pub(crate) fn write(
     timeline.faults.extend(transcript.parts());
     let mut annotations = ledger.model().annotations();
     annotations.extend(transcript.annotations());
-    let page =
-        html::annotated_page(spec.plan(), history, verdict, &timeline, commands, &annotations);
+    let page = html::page(spec.plan(), history, verdict, &timeline, commands, &annotations);
     file("index.html", &|out| out.write_all(page.as_bytes()))
 }
 

@@ -24,7 +24,7 @@ use crate::context::RunContext;
 use crate::generator::build;
 
 pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |run| run.spec.edge_cases && run.spec.traffic.weights.lease > 0,
+    is_requested: |run| run.spec.traffic.weights.edge_cases && run.spec.traffic.weights.lease > 0,
     start: |run, tasks| tasks.foreground(race_all(run.clone())),
 };
 

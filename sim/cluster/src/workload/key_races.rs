@@ -2,8 +2,8 @@
 
 use futures_util::future::{join, join_all};
 use mettle_checker::history::{LeaseGrantRequest, LeaseRequest, Request, Response};
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
-use mettle_spec::PlannedAction;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 
@@ -34,7 +34,7 @@ pub(super) const WORKLOAD: Workload = Workload {
 };
 
 /// Holds requests for a key and its lease, and meanwhile changes or removes them.
-async fn change_key(run: &RunContext, planned: &PlannedAction) -> Option<()> {
+async fn change_key(run: &RunContext, planned: &PlannedFault) -> Option<()> {
     let (mut stream, lead_ns) = (Race::stream(run, planned), run.election_ns() / 2);
     let (id, first) = (1 + stream.below(1 << 62) as i64, endpoint(run, &mut stream));
     let ttl = run.spec.traffic.longest_ttl_s as i64;
@@ -67,7 +67,7 @@ async fn change_key(run: &RunContext, planned: &PlannedAction) -> Option<()> {
 }
 
 /// Lets a lease run out, and renews it while the leader's expiry is held.
-async fn renew_expired(run: &RunContext, planned: &PlannedAction) -> Option<()> {
+async fn renew_expired(run: &RunContext, planned: &PlannedFault) -> Option<()> {
     let (mut stream, ttl) =
         (Race::stream(run, planned), (3 * run.election_ns() / 2).div_ceil(SECOND));
     let (id, first) = (1 + stream.below(1 << 62) as i64, endpoint(run, &mut stream));

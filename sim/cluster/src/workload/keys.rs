@@ -109,8 +109,7 @@ impl Lanes {
             (None, None) => {
                 let lowered = |name: &str| self.run.target.lowered_limit(spec, name);
                 let limits = crate::target::limits::with_lowered(lowered);
-                let generator =
-                    Generator::with_edge_cases(streams, name, traffic.clone(), spec.edge_cases);
+                let generator = Generator::new(streams, name, traffic);
                 Source::Drawn(Box::new(generator.with_limits(limits)))
             }
         };

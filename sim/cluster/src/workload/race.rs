@@ -6,8 +6,8 @@ use futures_util::future::join;
 use mettle_checker::history::Request;
 use mettle_kinds::window::{CONFLICT, HOLD_WINDOW, WINDOW, WINDOWS, Window};
 use mettle_observe::wait::RunEvent;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::MILLISECOND;
-use mettle_spec::PlannedAction;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
@@ -21,18 +21,18 @@ use crate::generator::build;
 pub(super) fn planned<'a>(
     run: &'a RunContext,
     conflicts: &'a [&str],
-) -> impl Iterator<Item = &'a PlannedAction> {
-    let is_hold = |it: &&PlannedAction| it.action.name() == HOLD_WINDOW.name;
-    run.spec.actions.iter().filter(is_hold).filter(|it| conflicts.contains(&conflict(it)))
+) -> impl Iterator<Item = &'a PlannedFault> {
+    let is_hold = |it: &&PlannedFault| it.fault.word() == HOLD_WINDOW.name;
+    run.spec.faults.iter().filter(is_hold).filter(|it| conflicts.contains(&conflict(it)))
 }
 
-pub(super) fn conflict(planned: &PlannedAction) -> &str {
+pub(super) fn conflict(planned: &PlannedFault) -> &str {
     planned.arguments().choice(&CONFLICT)
 }
 
 pub(super) struct Race<'a> {
     run: &'a RunContext,
-    planned: &'a PlannedAction,
+    planned: &'a PlannedFault,
     pub(super) window: &'static Window,
     /// The member that gets the requests to hold.
     pub(super) member: Member,
@@ -46,7 +46,7 @@ impl<'a> Race<'a> {
     /// Runs `prepare` from `lead_ns` before the fault, and waits for the fault. Returns `None` if either fails.
     pub(super) async fn begin<T>(
         run: &'a RunContext,
-        planned: &'a PlannedAction,
+        planned: &'a PlannedFault,
         lead_ns: u64,
         prepare: impl Future<Output = Option<T>>,
     ) -> Option<(Race<'a>, T)> {
@@ -73,7 +73,7 @@ impl<'a> Race<'a> {
     }
 
     /// Opens the random stream for the requests of a fault.
-    pub(super) fn stream(run: &RunContext, planned: &PlannedAction) -> Stream {
+    pub(super) fn stream(run: &RunContext, planned: &PlannedFault) -> Stream {
         run.environment.streams.open("window requests", planned.id.into(), 0)
     }
 

@@ -20,7 +20,7 @@ use crate::generator::NO_SUCH_LEASE;
 use crate::to_wire;
 
 pub(super) const WORKLOAD: Workload = Workload {
-    is_requested: |run| run.spec.edge_cases,
+    is_requested: |run| run.spec.traffic.weights.edge_cases,
     start: |run, tasks| tasks.foreground(run.each_epoch_of_traffic(read)),
 };
 

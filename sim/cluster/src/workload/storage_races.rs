@@ -7,7 +7,7 @@ use mettle_checker::history::{
 use mettle_kinds::window::STORAGE_CONFLICTS;
 use mettle_observe::wait::RunEvent;
 use mettle_scenarios::fault::Trigger;
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 
@@ -102,7 +102,7 @@ impl Subject<'_> {
 }
 
 /// Holds the jobs that serve reads and watches of a key's history, and a write, while the conflict happens.
-async fn read_history(run: &RunContext, planned: &PlannedAction) -> Option<()> {
+async fn read_history(run: &RunContext, planned: &PlannedFault) -> Option<()> {
     let mut stream = Race::stream(run, planned);
     let name = format!("window/history-{:x}", stream.below(1 << 40));
     let subject = &Subject { run, range_end: format!("{name}/").into(), key: name.into() };

@@ -29,13 +29,7 @@ pub(super) async fn watch(run: RunContext, number: u16) {
     let mut watches = if let Some(tape) = spec.tape() {
         Watches::taped(tape, number)
     } else {
-        let watcher = Watcher::with_edge_cases(
-            streams,
-            number.into(),
-            spec.traffic.clone(),
-            spec.members,
-            spec.edge_cases,
-        );
+        let watcher = Watcher::new(streams, number.into(), &spec.traffic, spec.members);
         Watches::Drawn(Box::new(watcher), run.workload_recorder.clone())
     };
     let mut last: Option<LastWatch> = None;

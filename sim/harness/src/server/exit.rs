@@ -39,7 +39,6 @@ fn cause(fatal: &Fatal) -> Cause {
         | Fatal::LogLost
         | Fatal::LogOfAnotherLife { .. }
         | Fatal::Disowned { .. }
-        | Fatal::Replaced { .. }
         | Fatal::Forked
         | Fatal::Superseded { .. }
         | Fatal::Removed { .. }
@@ -71,7 +70,6 @@ mod tests {
             Fatal::StateBehindLog { applied: 1, start: 2 },
             Fatal::LogBehindState { applied: 2, last: 1 },
             Fatal::Disowned { by: 1, why: why() },
-            Fatal::Replaced { by: 1, why: why() },
             Fatal::Removed { by: 1 },
             Fatal::Forked,
             Fatal::Superseded { by: 1 },

@@ -110,7 +110,3 @@ impl MemberSpec {
         Member::all(self.plan.members).map(addr).collect()
     }
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::MemberSpec as Seat;

@@ -1,23 +1,15 @@
 //! The target whose members run inside this process.
 
-use std::sync::Arc;
-
 use mettle_cluster::target::{Boot, Capabilities, Process, SET_ASIDE, Scope, Target, Tools};
 use mettle_observe::model::Model;
 use mettle_platform::{BoxFuture, Platform};
 
-use super::Candidate;
 use crate::custom::Custom;
 use crate::server::ServerTools;
 use crate::system::{CommandLine, MemberSpec};
 
-inventory::submit!(Candidate {
-    rank: u32::MAX,
-    choose: |request| Some(Arc::new(InProcess(request.custom.clone()))),
-});
-
 /// A [`System`](crate::system::System), which is Mettle's server unless a test supplies its own.
-struct InProcess(Custom);
+pub(super) struct InProcess(pub(super) Custom);
 
 impl Target for InProcess {
     fn name(&self, _: &Model) -> String {

@@ -58,6 +58,8 @@ impl Scheduler for Run {
             Fault::Disk(fault) => self.disk_fault(planned, resolved, fault).await,
             Fault::Image(fault) => self.image_fault(planned, resolved, fault).await,
             Fault::Process(fault) => self.process_fault(planned, resolved, fault).await,
+            // An action that this test does not have.
+            Fault::Named(_) => {}
             Fault::Client(_) | Fault::Operator(_) | Fault::Maintenance(_) => {
                 unreachable!("the plan was validated")
             }

@@ -69,7 +69,7 @@ struct State {
 
 impl Model {
     pub fn of(spec: &RunSpec) -> Model {
-        let founders = spec.faults().find_map(|fault| match *fault {
+        let founders = spec.faults.iter().find_map(|planned| match planned.fault {
             Fault::Maintenance(Maintenance::Found { founders }) => Some(founders),
             _ => None,
         });

@@ -11,9 +11,9 @@ use super::{Run, binaries, each, job, plans, report};
 use crate::args::RealArgs;
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
-use crate::machine::{Endpoints, Real, Servers};
 use crate::parent::{self, RunEnd};
 use crate::planner;
+use mettle_cluster::target::real::{Endpoints, Real, Servers};
 
 /// The scenario used when the command names none.
 const DEFAULT: &str = "title = 'An existing cluster'\nwhy = 'Any faults are injected by its operator.'\n[cluster]\n\

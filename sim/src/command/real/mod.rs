@@ -25,9 +25,9 @@ use super::sweep::count;
 use crate::args::RealArgs;
 use crate::console::{Console, warn};
 use crate::error::{EXIT_HARNESS, HarnessError};
-use crate::machine::{Real, Servers, can_do};
 use crate::parent::{self, Program, RunEnd, RunJob};
 use crate::planner;
+use mettle_cluster::target::real::{Real, Servers, can_inject};
 
 /// Runs a scenario on real processes, once or with several seeds.
 pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
@@ -140,7 +140,7 @@ fn plans(args: &RealArgs, word: &str) -> Result<(PathBuf, Vec<Plan>), HarnessErr
 
 /// Lowers the number of faults that must fire, to exclude those that cannot be injected into real processes.
 fn attainable(mut plan: Plan) -> Plan {
-    let left_out = plan.faults.iter().filter(|planned| can_do(planned).is_err()).count() as u64;
+    let left_out = plan.faults.iter().filter(|planned| can_inject(planned).is_err()).count() as u64;
     plan.floor.faults_fired = plan.floor.faults_fired.saturating_sub(left_out);
     plan
 }
@@ -258,7 +258,7 @@ fn report(args: &RealArgs, plan: &Plan) -> PathBuf {
 fn left_out(plans: &[Plan]) -> Vec<String> {
     let mut kinds: Vec<(&Fault, &str, u64)> = Vec::new();
     for planned in plans.iter().flat_map(|plan| &plan.faults) {
-        let Err(why) = can_do(planned) else { continue };
+        let Err(why) = can_inject(planned) else { continue };
         let word = planned.fault.word();
         match kinds.iter_mut().find(|(fault, known, _)| (fault.word(), *known) == (word, why)) {
             Some((_, _, count)) => *count += 1,

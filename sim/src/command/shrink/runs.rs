@@ -20,10 +20,10 @@ use crate::child::Judged;
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
-use crate::trace::InspectOptions;
 use mettle_plans::shrink::Found;
 use mettle_plans::shrink::{Candidate, Evaluator, Hit, Smallest, Stop};
 use mettle_sweep::{Interrupt, pool};
+use mettle_world::trace::InspectOptions;
 
 /// Step limit of the linearizability search for a candidate. A shrunk run has more writes with unknown outcomes than
 /// the original, and a history that is expensive to check would also be hard to read.

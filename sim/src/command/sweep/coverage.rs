@@ -12,7 +12,7 @@ use mettle_server::api::{method_probes, refusal_probes};
 use mettle_server::probe::{NAMES, covering_test, reason_for_gap};
 use serde::Serialize;
 
-use crate::response_coverage::{ANSWERS, recovery_rows, refusal};
+use mettle_cluster::verdict::responses::{ANSWERS, recovery_rows, refusal};
 
 /// Authentication errors. They occur only in access control runs, whose calls are not in the history.
 const NOT_SERVED: [&str; 4] = [
@@ -103,7 +103,7 @@ impl Unreached {
             answers: answers.filter(|name| !has(seen, name)).collect(),
             probes: NAMES.iter().copied().chain(refusal_probes()).filter_map(missed).collect(),
             refusals: refusal_probes().filter_map(missed).collect(),
-            limits: mettle_harness::limits::unreached(|name| !reports || has(probes, name)),
+            limits: mettle_cluster::target::limits::unreached(|name| !reports || has(probes, name)),
             recovery_rows: recovery_rows()
                 .filter(|it| !has(seen, &it.1))
                 .map(|it| it.0.to_owned())

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-pub(in super::super) use mettle_harness::digest::hash;
+pub(in super::super) use mettle_observe::bulk::hash;
 
 use super::super::shipped::catalog;
 use crate::error::HarnessError;

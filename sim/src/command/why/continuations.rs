@@ -12,7 +12,7 @@ use super::super::shrink::finding;
 use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
-use crate::stream::Fork;
+use mettle_world::stream::Fork;
 
 /// Runs reseeded continuations of a plan, within a time limit.
 pub(super) struct Futures {

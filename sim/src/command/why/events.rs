@@ -5,7 +5,7 @@ use mettle_scenarios::Plan;
 
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
-use crate::trace::{InspectOptions, Topic, Window};
+use mettle_world::trace::{InspectOptions, Topic, Window};
 
 /// Length of the window on each side of the point in time (ns).
 const REACH_NS: u64 = 250_000_000;

@@ -102,9 +102,3 @@ pub const SECTOR: u64 = 512;
 pub const PAGE: u64 = 4096;
 /// Where a simulated Linux machine mounts its disk.
 pub const MOUNT_POINT: &str = "/data";
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::DiskStatus as DiskStanding;
-#[doc(hidden)]
-pub use self::{Completion as Done, DiskHandle as DiskWorld, IoMode as Face};

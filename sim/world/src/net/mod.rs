@@ -43,6 +43,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::ErrorKind;
 use std::task::Waker;
 
+use crate::host::Host;
 use crate::host::Process;
 use crate::stream::{FaultId, Streams};
 use crate::trace::{Kind, Trace};
@@ -57,10 +58,6 @@ pub use dial::{Answer, Syn};
 pub use fault::{LinkFault, NetEffect, Reset};
 pub use handle::NetHandle;
 pub use link::NetConfig;
-
-// Former paths, kept for compatibility.
-#[doc(hidden)]
-pub use {self::NetHandle as NetWorld, crate::host::Host};
 
 /// The state of the whole network.
 #[derive(Debug)]

@@ -318,7 +318,3 @@ fn digest(line: &Line) -> u128 {
     bytes[10..26].copy_from_slice(&digest.to_le_bytes());
     XxHash3_128::oneshot(&bytes)
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::InspectOptions as Look;

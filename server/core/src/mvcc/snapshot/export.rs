@@ -39,10 +39,7 @@ impl Store {
     }
 
     /// Like [`Store::export`], but omits the keys and leases if the receiver `is_keyless`.
-    pub(crate) fn export_for(
-        &self,
-        is_keyless: bool,
-    ) -> Result<(SnapshotMark, Export), StoreError> {
+    pub fn export_for(&self, is_keyless: bool) -> Result<(SnapshotMark, Export), StoreError> {
         let is_keyless = is_keyless || self.limits().is_keyless;
         // The lock excludes the writer, so the leases and the records are from the same applied index.
         let memory = self.memory()?;

@@ -48,7 +48,7 @@ impl Damage {
 
 impl Store {
     /// Locates the corrupt records after [`Store::scrub`] failed with the same arguments, if they can be repaired.
-    pub(crate) fn damage(
+    pub fn damage(
         &self,
         after: Option<Revision>,
         bytes_max: usize,
@@ -94,7 +94,7 @@ impl Store {
 
     /// Rewrites the corrupt segment and flushes the store. Returns false if a replacement is still missing or the disk
     /// is full.
-    pub(crate) fn mend(&self, damage: &Damage) -> Result<bool, StoreError> {
+    pub fn mend(&self, damage: &Damage) -> Result<bool, StoreError> {
         if !damage.has_all() {
             return Ok(false);
         }

@@ -2,7 +2,6 @@
 
 use super::EventLoop;
 use crate::consensus::types::{Message, Status};
-use crate::log::log;
 use crate::node::handle::NodeStatus;
 use crate::planted;
 use crate::probe::{self, MemberStatus, TracedMessage};
@@ -30,7 +29,7 @@ impl EventLoop {
         }
         if shown.leader != status.leader || shown.term != status.term {
             self.node.shared.meters.set_leader(self.node.leads());
-            log!(info, term = status.term,
+            tracing::info!(term = status.term,
                 leader = format_args!("{:x}", status.leader),
                 name = self.node.shared.name_of(status.leader),
                 role = ?self.node.core.role(),

@@ -6,7 +6,6 @@ use super::Handle;
 use crate::command::{Attributes, MemberChangeKind, MemberRecord, Rejected, Rejoin};
 use crate::consensus::types::MemberKind;
 use crate::identity::BootId;
-use crate::log::log;
 use crate::node::event::NodeError;
 
 /// Delay before publishing the member's attributes is retried.
@@ -109,7 +108,7 @@ impl Handle {
     }
 
     /// Publishes this member's name and client URLs through the log, and retries until they are applied.
-    pub(crate) async fn publish(self) {
+    pub async fn publish(self) {
         // Clients that discover their endpoints from the member list must not find an arbiter.
         let client_urls = if self.is_arbiter() {
             Vec::new()
@@ -129,7 +128,7 @@ impl Handle {
                     || matches!(self.propose(own.clone()).await, Ok(Ok(()))))
             {
                 self.retract_discarded_change();
-                log!(info, "ready to serve client requests");
+                tracing::info!("ready to serve client requests");
                 return;
             }
             self.0.platform.clock.sleep(PUBLISH_RETRY_DELAY).await;

@@ -6,7 +6,6 @@ use futures_util::future::join_all;
 
 use super::Handle;
 use crate::command::{AuthError, MemberRecord, Rejected};
-use crate::log::log;
 use crate::{peer, planted};
 
 impl Handle {
@@ -27,8 +26,7 @@ impl Handle {
                 }
                 Ok(true) | Err(_) => continue,
             };
-            log!(
-                warn,
+            tracing::warn!(
                 "cannot add the first user or role: member {id:x} has not confirmed that it supports \
                  authentication; {remedy}"
             );

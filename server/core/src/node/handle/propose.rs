@@ -6,7 +6,6 @@ use super::Handle;
 use crate::apply::alarm_rejection;
 use crate::auth::Caller;
 use crate::command::{Alarm, Applied, AuthError, Body, Draft, Proposable, ProposalId, Rejected};
-use crate::log::log;
 use crate::meters::Operation;
 use crate::node::event::{NodeError, Proposal};
 use crate::node::flow::inbox_budget;
@@ -47,7 +46,7 @@ impl Handle {
         }
         if body.grows() && self.is_over_quota() {
             let alarm = Alarm { member: self.identity().member_id, is_raised: true };
-            log!(warn, "the store exceeds --quota-backend-bytes: raising the NOSPACE alarm");
+            tracing::warn!("the store exceeds --quota-backend-bytes: raising the NOSPACE alarm");
             // If this proposal is lost, the next write over the quota raises the alarm.
             let _ = Box::pin(self.submit(Caller::default(), &Body::Alarm(alarm))).await;
             return Ok(Err(Rejected::NoSpace));

@@ -3,7 +3,6 @@
 use super::Integrity;
 use crate::command::{Body, CorruptAlarm, DigestReport};
 use crate::consensus::types::{Index, Role};
-use crate::log::log;
 use crate::node::Fatal;
 use crate::node::context::Context;
 use crate::node::integrity::corruption_check::{CheckInput, Step};
@@ -48,7 +47,7 @@ impl Integrity {
     pub(crate) fn on_statement(&mut self, node: &mut Context, said: DigestReport, is_own: bool) {
         if is_own && self.checks.on_own_statement(said, node.applied) {
             let index = said.entry();
-            log!(info, index, "corruption check: published this member's state digest");
+            tracing::info!(index, "corruption check: published this member's state digest");
         }
         if said.is_filler() {
             return;
@@ -67,8 +66,7 @@ impl Integrity {
                 }
             }
             Finding::Disagree(statement) => {
-                log!(
-                    error,
+                tracing::error!(
                     index = said.entry(),
                     said_by = format_args!("{:x}", said.member),
                     "state digests differ between members at this index"
@@ -87,8 +85,7 @@ impl Context {
     /// etcd `etcdserver/corrupt.go`: the alarm names member 0 when no majority has the same hash.
     fn raise_corrupt(&mut self, index: Index) {
         if self.core.role() == Role::Leader {
-            log!(
-                error,
+            tracing::error!(
                 index,
                 "state digests differ and no quorum agrees: raising the CORRUPT alarm. \
                  Restore a snapshot, or restart one member with --force-new-cluster"

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use super::Integrity;
 use crate::consensus::types::{MemberKind, Membership, Message, MessageBody, NodeId};
-use crate::log::log;
 use crate::node::context::Context;
 use crate::node::{Fatal, wait_reasons};
 use crate::peer::{History, Position, Rejection};
@@ -125,8 +124,7 @@ impl Integrity {
             RejectionCause::Forked => {
                 self.quorum.committed.remove(&by);
                 if self.quorum.forked.insert(by, node.shared.platform.clock.now()).is_none() {
-                    log!(
-                        error,
+                    tracing::error!(
                         peer = format_args!("{by:x}"),
                         "a peer's cluster history has diverged from this member's: one of them was restored from a \
                          snapshot, started with --force-new-cluster, or rolled back to an old copy. Neither will \

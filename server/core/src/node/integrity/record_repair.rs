@@ -12,7 +12,6 @@ use tonic::Status;
 use tracing::field::display;
 
 use crate::consensus::types::NodeId;
-use crate::log::log;
 use crate::mvcc::{Damage, Revision, Store, StoreError};
 use crate::node::Fatal;
 use crate::node::handle::Shared;
@@ -56,8 +55,7 @@ pub(crate) async fn segment(
         .await;
     let lacking = damage.lacking().len();
     if !storing(disk, move || store.mend(&damage)).await? {
-        log!(
-            warn,
+        tracing::warn!(
             lacking,
             "failed to repair corrupt records: no peer has them, or the disk is full"
         );
@@ -75,7 +73,7 @@ pub(crate) fn report_repaired(shared: &Shared, revisions: Option<(Revision, Revi
     if let Some(took) = repairs.whole(RepairMethod::RecordsFromPeer, clock.now(), clock.wall()) {
         let (what, by) = RepairMethod::RecordsFromPeer.words();
         let (first, last) = revisions.map(|(first, last)| (display(first), display(last))).unzip();
-        log!(warn, what, by, ?took, first, last, "storage repair completed");
+        tracing::warn!(what, by, ?took, first, last, "storage repair completed");
     }
 }
 
@@ -89,7 +87,7 @@ pub async fn fetch<Asked: Future<Output = Result<RecordCopies, Status>>>(
     ask: &impl Fn(NodeId, Vec<RecordName>, usize) -> Asked,
 ) {
     let (first, last, records) = (damage.first, damage.last, damage.lacking().len());
-    log!(warn, records, %first, %last, "found corrupt records in the state file: fetching them from peers");
+    tracing::warn!(records, %first, %last, "found corrupt records in the state file: fetching them from peers");
     let mut has_taken = true;
     while has_taken && !damage.has_all() {
         let (mut names, mut bytes) = (Vec::new(), 0);
@@ -108,7 +106,7 @@ pub async fn fetch<Asked: Future<Output = Result<RecordCopies, Status>>>(
         while !has_taken && let Some((peer, lent)) = answers.next().await {
             let lent = lent.unwrap_or_else(|status| {
                 let (from, why) = (format!("{peer:x}"), status.message());
-                log!(warn, from, why, "failed to fetch records from a peer");
+                tracing::warn!(from, why, "failed to fetch records from a peer");
                 Vec::new()
             });
             for ((main, sub), sealed) in lent {

@@ -1,7 +1,6 @@
 //! Starts repairs for corruption that the scrubber finds, and reports when repairs complete.
 
 use super::Integrity;
-use crate::log::log;
 use crate::node::context::Context;
 use crate::node::integrity::repair_stats::RepairMethod;
 use crate::node::storage::applier;
@@ -28,7 +27,7 @@ impl Context {
         let clock = &self.shared.platform.clock;
         if let Some(took) = self.shared.metrics.repairs.whole(means, clock.now(), clock.wall()) {
             let (what, by) = means.words();
-            log!(warn, what, by, ?took, index = self.applied, "storage repair completed");
+            tracing::warn!(what, by, ?took, index = self.applied, "storage repair completed");
         }
     }
 }

@@ -70,7 +70,7 @@ pub struct Repairs(Mutex<BTreeMap<RepairMethod, RepairStats>>);
 
 impl Repairs {
     /// Records that a repair started at `since`. Corruption found before it completes counts as the same repair.
-    pub(crate) fn found(&self, means: RepairMethod, since: Instant) {
+    pub fn found(&self, means: RepairMethod, since: Instant) {
         let mut tallies = self.0.lock().expect("lock poisoned");
         let tally = tallies.entry(means).or_default();
         if tally.since.is_none() {
@@ -104,12 +104,6 @@ impl Repairs {
         self.0.lock().expect("lock poisoned").get(&means).copied().unwrap_or_default()
     }
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::RepairMethod as Means;
-#[doc(hidden)]
-pub use self::RepairStats as Tally;
 
 #[cfg(test)]
 mod tests {

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use tokio::sync::mpsc;
 
-use crate::log::log;
 use crate::mvcc::{Revision, StoreError};
 use crate::node::event::Event;
 use crate::node::handle::Shared;
@@ -88,8 +87,7 @@ async fn state(
         if !reading(disk, move || store.is_file_whole(last, upto)).await? {
             probe!("damaged part of the state rewritten");
             let after = last.map(tracing::field::display);
-            log!(
-                warn,
+            tracing::warn!(
                 after,
                 "state file metadata needed at startup is corrupt: rewriting it from memory"
             );
@@ -173,8 +171,7 @@ async fn log(shared: &Shared, findings: &mut mpsc::Receiver<Finding>) -> Result<
                 continue;
             }
             probe!("scrub found a damaged wal segment");
-            log!(
-                warn,
+            tracing::warn!(
                 path,
                 offset,
                 "a WAL segment is corrupt: flushing the store and truncating the WAL"

@@ -298,9 +298,3 @@ impl Lessor {
         }
     }
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::LessorMessage as Word;
-#[doc(hidden)]
-pub use self::LessorRequest as Ask;

@@ -16,7 +16,6 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
 use crate::consensus::types::NodeId;
-use crate::log::log;
 use crate::node::handle::Shared;
 use crate::peer::PeerStatus;
 use crate::planted;
@@ -66,7 +65,7 @@ pub async fn introduce(shared: Arc<Shared>, peers: Vec<NodeId>) {
             let Err(status) = shared.peers.introduce(to).await else { return };
             if round % ROUNDS_PER_LOG_LINE == 1 {
                 let (to, why) = (format!("{to:x}"), status.message());
-                log!(info, to, why, "this member is new: waiting for its peers to register it");
+                tracing::info!(to, why, "this member is new: waiting for its peers to register it");
             }
             shared.platform.clock.sleep(RETRY_DELAY).await;
         }

@@ -11,7 +11,6 @@ use crate::command::{Command, MemberChange, MemberChangeKind, ProposalId, Rejoin
 use crate::config::is_secure;
 use crate::consensus::MembershipChange;
 use crate::consensus::types::{Index, NodeId, Role, Term};
-use crate::log::log;
 use crate::node::context::{Context, election_ticks};
 use crate::node::membership::reconfig_check::has_quorum_after_add;
 use crate::probe::{Fact, fact};
@@ -117,15 +116,14 @@ impl Membership {
         };
         let taken = if let Some(wanted) = self.validate_change(node, id, &change) {
             let membership = node.core.membership().with(wanted);
-            log!(info, ?wanted, "proposing a membership change");
+            tracing::info!(?wanted, "proposing a membership change");
             if let MembershipChange::Promote(learner) = wanted {
                 fact(Fact::Other { what: "promotes", number: learner });
             }
             node.core.propose_membership(membership, command)
         } else {
             if self.removes_last_copy(node, &change) {
-                log!(
-                    warn,
+                tracing::warn!(
                     "member removal rejected: no other reachable data voter has every committed write. Start or \
                      add one, and retry when it has caught up"
                 );
@@ -160,7 +158,9 @@ impl Membership {
             MembershipChange::Remove(_) if self.removes_last_copy(node, change) => false,
             MembershipChange::Remove(id) => !change.is_strict || self.can_remove(node, id),
             MembershipChange::Promote(id) if !node.core.kind_of(id).rules().may_vote => {
-                log!(warn, "cannot promote member {id:x}: restart it without --read-replica first");
+                tracing::warn!(
+                    "cannot promote member {id:x}: restart it without --read-replica first"
+                );
                 false
             }
             MembershipChange::Promote(id) => {

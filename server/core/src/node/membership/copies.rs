@@ -6,7 +6,6 @@
 use std::time::Instant;
 
 use crate::consensus::types::{Index, MemberKind, NodeId};
-use crate::log::log;
 use crate::node::Handle;
 use crate::node::context::Context;
 use crate::node::handle::Shared;
@@ -85,7 +84,7 @@ impl CopyMonitor {
     fn log(&mut self, node: &Context, copies: u32) {
         let Some(shortage) = Shortage::of(copies) else {
             if self.logged.take().is_some() {
-                log!(info, copies, "the keys have several current copies again");
+                tracing::info!(copies, "the keys have several current copies again");
             }
             return;
         };
@@ -94,7 +93,7 @@ impl CopyMonitor {
             self.logged = Some((now, shortage));
             let mut silent = node.core.membership().voters.clone();
             silent.retain(|id| !node.shared.is_reachable(*id));
-            log!(warn, "{shortage}; unreachable voters: {silent:x?}. {}", shortage.remedy());
+            tracing::warn!("{shortage}; unreachable voters: {silent:x?}. {}", shortage.remedy());
             if shortage == Shortage::NoCopy {
                 fact(Fact::Other { what: "waits", number: 0 });
             }
@@ -151,12 +150,12 @@ impl Shared {
 
 impl Handle {
     /// Returns the shortage of copies that the leader reports, if any.
-    pub(crate) fn shortage(&self) -> Option<Shortage> {
+    pub fn shortage(&self) -> Option<Shortage> {
         Shortage::of(self.shared().copies()?)
     }
 
     /// Returns the number of arbiters from which this member receives nothing.
-    pub(crate) fn unreachable_arbiters(&self) -> usize {
+    pub fn unreachable_arbiters(&self) -> usize {
         let shared = self.shared();
         shared.arbiters().into_iter().filter(|id| !shared.is_reachable(*id)).count()
     }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::identity::Identity;
-use crate::log::log;
 use crate::mvcc::record;
 use crate::node::storage::atomic_file;
 use crate::peer::{FirstIncarnations, PeerRegistry};
@@ -34,8 +33,7 @@ pub async fn read(disk: &dyn Disk, owner: Identity) -> FirstIncarnations {
         Ok(sealed) => record::open(&salt(owner), &sealed),
     };
     read.unwrap_or_else(|why| {
-        log!(
-            warn,
+        tracing::warn!(
             file = FILE,
             why,
             "cannot read the known-peers file: starting with an empty list"
@@ -57,7 +55,7 @@ pub async fn keep(platform: Platform, owner: Identity, register: Arc<PeerRegistr
             }
             Err(error) => {
                 if !std::mem::replace(&mut has_warned, true) {
-                    log!(warn, file = FILE, %error, "failed to write the known-peers file: retrying");
+                    tracing::warn!(file = FILE, %error, "failed to write the known-peers file: retrying");
                 }
                 platform.clock.sleep(RETRY_DELAY).await;
             }

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use crate::command::{MemberChange, MemberChangeKind, Rejected};
 use crate::consensus::types::NodeId;
-use crate::log::log;
 use crate::node::handle::Shared;
 use crate::probe;
 
@@ -24,8 +23,7 @@ impl Shared {
     pub(crate) fn check_connections(&self, change: &MemberChange) -> Result<(), Rejected> {
         // An arbiter that leads takes no proposals while it tries to hand over, so the request would time out.
         if matches!(change.kind, MemberChangeKind::Remove(_)) && self.copies() == Some(0) {
-            log!(
-                warn,
+            tracing::warn!(
                 "member removal rejected: no reachable data voter has every committed write"
             );
             return Err(Rejected::Unhealthy);
@@ -51,8 +49,7 @@ impl Shared {
         probe!("membership change refused, too few peers connected");
         let missing = voters.iter().filter(|(_, connected)| **connected < Some(needed));
         let missing: Vec<String> = missing.map(|(id, _)| format!("{id:x}")).collect();
-        log!(
-            warn,
+        tracing::warn!(
             missing = missing.join(" "),
             ?needed,
             "membership change rejected: the listed voters have not been connected for long enough; retry later"

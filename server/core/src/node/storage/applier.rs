@@ -9,7 +9,6 @@ use tokio::sync::{mpsc, oneshot};
 use crate::apply::{Answer, Batch, Callers, Outcome};
 use crate::command::Applied;
 use crate::consensus::types::{Entry, Index, MessageBody, NodeId, Term};
-use crate::log::log;
 use crate::mvcc::{AppliedMark, Cluster, Store, StoreError};
 use crate::node::event::{Defragmented, Event, ReceivedSnapshot};
 use crate::node::handle::Shared;
@@ -146,10 +145,10 @@ fn log_alarms(logged: &mut Arc<Cluster>, current: Arc<Cluster>) {
         ("CORRUPT", &logged.corrupt, &current.corrupt),
     ] {
         for member in after.difference(before) {
-            log!(warn, alarm, from = format_args!("{member:x}"), "alarm raised");
+            tracing::warn!(alarm, from = format_args!("{member:x}"), "alarm raised");
         }
         for member in before.difference(after) {
-            log!(warn, alarm, from = format_args!("{member:x}"), "alarm disarmed");
+            tracing::warn!(alarm, from = format_args!("{member:x}"), "alarm disarmed");
         }
     }
     *logged = current;
@@ -239,7 +238,7 @@ async fn write_members_file(shared: &Shared) {
         return;
     }
     if let Err(error) = (MembersFile { members, identity, ..kept }).write(disk).await {
-        log!(warn, %error, "failed to write the members file");
+        tracing::warn!(%error, "failed to write the members file");
     }
 }
 
@@ -263,7 +262,7 @@ fn export(shared: &Arc<Shared>, wanted: Export, tasks: &Tasks) {
             shared.metrics.snapshots.took(took);
             transfer.succeed(took);
         }
-        log!(info, to = format_args!("{to:x}"), ok, "snapshot sent");
+        tracing::info!(to = format_args!("{to:x}"), ok, "snapshot sent");
         let read = mended(&shared, read).await;
         let _ = shared.inbox.send(Event::SnapshotSent { to, ok }).await;
         read
@@ -313,7 +312,7 @@ fn write(shared: &Arc<Shared>, snapshot: Snapshot, given_up: oneshot::Receiver<(
         let event = match written {
             Err(Fatal::Store(error)) if error.is_of_snapshot() => {
                 probe!("snapshot refused");
-                log!(warn, from = format_args!("{:x}", message.from), %error, "snapshot refused");
+                tracing::warn!(from = format_args!("{:x}", message.from), %error, "snapshot refused");
                 Event::SnapshotRefused { reply }
             }
             written => Event::SnapshotWritten(Box::new(ReceivedSnapshot {
@@ -360,7 +359,7 @@ async fn install(shared: &Arc<Shared>, written: ReceivedSnapshot) -> Result<(), 
             "the installed store must match the snapshot's index and term"
         );
     }
-    log!(info, index = state.applied().index, "snapshot installed");
+    tracing::info!(index = state.applied().index, "snapshot installed");
     shared.register.publish(state.cluster().lives());
     shared.register.note_proposals(state.latest_proposals());
     shared.hub.lock().expect("lock poisoned").restore(&state);

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use crate::command::CompactRequest;
 use crate::config::Retention;
-use crate::log::log;
 use crate::node::{Fatal, Handle};
 
 /// Compaction interval in revision mode.
@@ -31,7 +30,7 @@ pub async fn run(node: Handle) -> Result<(), Fatal> {
         if let Some(revision) = history.due(node.store().revision(), leads) {
             let done = node.propose(CompactRequest { revision, physical: false }).await;
             if matches!(done, Ok(Ok(_))) {
-                log!(info, revision, "completed auto-compaction");
+                tracing::info!(revision, "completed auto-compaction");
                 history.compacted = revision;
             }
         }

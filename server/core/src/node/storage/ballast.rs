@@ -11,7 +11,6 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use tokio::sync::Notify;
 
-use crate::log::log;
 use crate::node::Fatal;
 use crate::platform::{Disk, StateFile, blocking};
 use crate::{planted, probe};
@@ -62,7 +61,7 @@ impl Ballast {
 
     /// Reserves the space if the disk has enough. Returns whether the ballast is now held. Any other write error
     /// is fatal, as it is for the WAL and the store: freeing space would not help.
-    pub(crate) async fn reserve(self: &Arc<Ballast>, disk: &Arc<dyn Disk>) -> Result<bool, Fatal> {
+    pub async fn reserve(self: &Arc<Ballast>, disk: &Arc<dyn Disk>) -> Result<bool, Fatal> {
         if self.is_held() {
             return Ok(true);
         }
@@ -101,7 +100,7 @@ impl Ballast {
         let mut is_held = self.held();
         if is_full && std::mem::take(&mut *is_held) {
             probe!("disk full, ballast released");
-            log!(warn, "the disk is full: rejecting writes until space is available");
+            tracing::warn!("the disk is full: rejecting writes until space is available");
             let _ = self.file.set_len(0);
             self.given_up.notify_one();
         }

@@ -208,7 +208,3 @@ impl StateFile for BallastedStateFile {
         !self.ballast.is_held()
     }
 }
-
-// Aliases for renamed items, kept for backward compatibility.
-#[doc(hidden)]
-pub use self::BallastDisk as Ballasted;

@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::log::log;
 use crate::mvcc::DefragState;
 use crate::node::event::Defragmented;
 use crate::node::handle::Shared;
@@ -30,13 +29,13 @@ impl Begun {
         shared.metrics.defragmentations.took(shared.platform.clock.now() - self.at);
         probe!("state defragmented");
         let (before, after) = (self.size, shared.store().size());
-        log!(info, before, after, how, "defragmented the state file");
+        tracing::info!(before, after, how, "defragmented the state file");
     }
 }
 
 fn give_up(error: &str) {
     probe!("state not defragmented");
-    log!(warn, error, "failed to defragment the state file");
+    tracing::warn!(error, "failed to defragment the state file");
 }
 
 /// An in-place defragmentation in progress, and its caller.

@@ -7,7 +7,6 @@
 use super::Storage;
 use crate::command::Downgrade;
 use crate::consensus::types::Index;
-use crate::log::log;
 use crate::node::context::Context;
 use crate::node::{storage::applier, storage::wal_writer};
 use crate::probe;
@@ -77,7 +76,9 @@ impl Storage {
             return;
         }
         self.downgrading.stage = if is_done {
-            log!(info, "downgrade enabled: the storage is now readable by the previous release");
+            tracing::info!(
+                "downgrade enabled: the storage is now readable by the previous release"
+            );
             Stage::Done
         } else {
             Stage::Flushing { index: node.applied, cuts: true }

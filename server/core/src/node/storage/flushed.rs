@@ -3,7 +3,6 @@
 use super::{Storage, wal_writer};
 use crate::command::{Alarm, Body};
 use crate::consensus::types::{Held, Index, Role, SnapshotMark};
-use crate::log::log;
 use crate::node::context::Context;
 use crate::node::handle::Shared;
 use crate::node::integrity::repair_stats::RepairMethod;
@@ -71,8 +70,7 @@ impl Storage {
             }
         } else if is_due {
             if is_raised {
-                log!(
-                    warn,
+                tracing::warn!(
                     "the log that only one data member holds exceeds --bound-arbiter-log-bytes: raising the NOSPACE \
                      alarm. Start, replace or remove the other data member"
                 );

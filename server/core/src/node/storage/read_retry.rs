@@ -2,7 +2,6 @@
 
 use std::io;
 
-use crate::log::log;
 use crate::platform::{BoxFuture, Unreadable};
 use crate::probe;
 
@@ -58,7 +57,7 @@ impl<'a> Attempts<'a> {
         let (path, offset, len) = (self.path, self.offset, self.len);
         if self.failed < ATTEMPTS {
             probe!("read retried after EIO");
-            log!(warn, path, offset, len, "read failed with EIO: retrying");
+            tracing::warn!(path, offset, len, "read failed with EIO: retrying");
             return None;
         }
         Some(Err(Unreadable { path: path.to_owned(), offset, len }.into()))

@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use crate::command::Alarm;
-use crate::log::log;
 use crate::node::{Fatal, Handle};
 use crate::platform::Space;
 
@@ -31,8 +30,7 @@ pub async fn run(node: Handle) -> Result<(), Fatal> {
     let (platform, member) = (node.platform(), node.identity().member_id);
     while let Some(space) = platform.disk.space().await {
         if is_filled_by(space, node.store().size_in_use()) && !node.alarms().contains(&member) {
-            log!(
-                warn,
+            tracing::warn!(
                 free_bytes = space.free,
                 "the store has nearly filled its disk: raising the NOSPACE alarm. Compact or delete keys, \
                  defragment, and disarm it"

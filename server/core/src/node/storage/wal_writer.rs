@@ -13,7 +13,6 @@ use tokio::sync::mpsc;
 
 use crate::command::Downgrade;
 use crate::consensus::types::{AppendBatch, AppendToken, SnapshotMark};
-use crate::log::log;
 use crate::node::Fatal;
 use crate::node::event::Event;
 use crate::node::metrics::Metrics;
@@ -191,7 +190,7 @@ impl Writer {
         let is_found = self.ballast.reserve(&self.platform.disk).await?;
         if is_found {
             probe!("disk has space again");
-            log!(info, "the disk has space again: accepting writes");
+            tracing::info!("the disk has space again: accepting writes");
         }
         Ok(is_found)
     }

@@ -2,7 +2,6 @@
 
 use mettle_core::command::ProposalId;
 use mettle_core::consensus::types::NodeId;
-use mettle_core::internal::RejectReasonInternals as _;
 use mettle_core::node::integrity::{RejectionCause, is_outvoted};
 use mettle_core::peer::{PeerRecord, PeerState, RejectReason, Rejection};
 

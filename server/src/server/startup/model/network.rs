@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use mettle_core::command::{Attributes, Rejoin};
 use mettle_core::identity::BootId;
-use mettle_core::internal::ClusterInternals as _;
 use mettle_core::mvcc::Cluster;
 use mettle_core::node::membership::may_rejoin;
 use mettle_core::peer::{Caller, Condition, PeerStatus, Report, Roster, Stake};

@@ -3,7 +3,6 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use mettle_core::internal::FatalInternals as _;
 use mettle_core::node::Fatal;
 use mettle_core::node::wait_reasons::Wait;
 use mettle_core::remedy::{Discards, Remedy, Step, WRONG_MACHINE, When, Whose};

@@ -2,8 +2,8 @@
 
 use mettle_checker::display::time;
 use mettle_kinds::released::FREEZE_THREAD;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
-use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
 use tokio::sync::mpsc;
 
@@ -16,7 +16,7 @@ use crate::target::executable::processes::freeze_thread;
 register!(FREEZE_THREAD => freeze);
 
 /// The duration counts from the first freeze, because it takes a moment to find a busy thread.
-async fn freeze(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
+async fn freeze(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     let (report, mut began) = mpsc::channel(1);
     let freeze = |member: &Member| {
         let report = report.clone();

@@ -1,7 +1,7 @@
 //! Lets the seed hold the threads of executables.
 
 use mettle_kinds::released::HOLD_THREADS;
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::member::Member;
 
 use crate::action::registry::register;
@@ -14,7 +14,7 @@ register!(HOLD_THREADS => hold);
 /// How often the action looks whether a thread has been held yet (ns).
 const LOOK_NS: u64 = 100_000_000;
 
-async fn hold(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
+async fn hold(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     let holding = hold_threads(group);
     let end_ns = planned.at_ns + planned.duration_ns;
     while run.now_ns() < end_ns {

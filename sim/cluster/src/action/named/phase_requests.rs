@@ -3,7 +3,7 @@
 
 use mettle_kinds::kubernetes::KUBERNETES;
 use mettle_kinds::released::{EARLY_END, EPILOGUE, RAFT_CORE, RECOVERY_DRILL};
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::member::Member;
 
 use crate::action::registry::register;
@@ -15,6 +15,6 @@ register!(EARLY_END => request);
 register!(RAFT_CORE => request);
 register!(KUBERNETES => request);
 
-fn request(_: &RunContext, _: &PlannedAction, _: &[Member]) -> impl Future<Output = ()> {
+fn request(_: &RunContext, _: &PlannedFault, _: &[Member]) -> impl Future<Output = ()> {
     std::future::ready(())
 }

@@ -7,7 +7,7 @@ use mettle_checker::history::{LeaseGrantRequest, Request};
 use mettle_excuses::table::REPLACED_DATA;
 use mettle_kinds::released::REQUEST_BURST;
 use mettle_observe::model::Impairment;
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
@@ -26,14 +26,14 @@ const REQUESTS: [&[Template]; 3] = [READS, WRITES, DELETES];
 
 struct Burst<'a> {
     run: &'a RunContext,
-    planned: &'a PlannedAction,
+    planned: &'a PlannedFault,
     client: Client,
     member: Member,
     /// Another member that serves keys, if there is one.
     other: Member,
 }
 
-async fn burst(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
+async fn burst(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     if !run.capabilities().has_maintenance_api {
         return run
             .model()

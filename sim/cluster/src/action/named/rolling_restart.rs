@@ -4,8 +4,8 @@ use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_excuses::Release;
 use mettle_kinds::released::{ROLLING_RESTART, SWAP_SERVER};
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
-use mettle_spec::PlannedAction;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
@@ -19,11 +19,11 @@ use crate::target::executable::support::ONLINE_DOWNGRADE;
 register!(ROLLING_RESTART => restart_same);
 register!(SWAP_SERVER => restart_swapped);
 
-async fn restart_same(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
+async fn restart_same(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     restart(run, planned.id, group, planned.duration_ns, drop).await;
 }
 
-async fn restart_swapped(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
+async fn restart_swapped(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     swap(run, planned.id, group, planned.duration_ns).await;
 }
 

@@ -1,7 +1,7 @@
 //! Suspends executables, and then lets each connection catch up at its own pace.
 
 use mettle_kinds::released::SUSPEND_UNEVENLY;
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 
@@ -14,7 +14,7 @@ const CATCH_UP_NS: u64 = 50_000_000;
 
 register!(SUSPEND_UNEVENLY => suspend);
 
-async fn suspend(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
+async fn suspend(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     let (id, from_ns) = (FaultId(planned.id), run.now_ns());
     let suspended: Vec<_> =
         group.iter().copied().filter(|it| run.cluster.suspend(*it, id)).collect();

@@ -2,7 +2,8 @@
 
 use futures_util::future::join_all;
 use mettle_kinds::released::WRITE_BURST;
-use mettle_spec::{FAULT_WRITES_MAX, PlannedAction};
+use mettle_scenarios::plan::PlannedFault;
+use mettle_spec::FAULT_WRITES_MAX;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 
@@ -16,7 +17,7 @@ register!(WRITE_BURST => send);
 const WRITES: [u16; 6] =
     [16, 128, FAULT_WRITES_MAX, FAULT_WRITES_MAX, FAULT_WRITES_MAX, FAULT_WRITES_MAX];
 
-async fn send(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
+async fn send(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     let mut stream = run.environment.streams.open("write_burst", planned.id.into(), 0);
     let writes = WRITES[stream.below(WRITES.len() as u64) as usize];
     let client = run.client_beside(ClientNumber::OVERLOADER);

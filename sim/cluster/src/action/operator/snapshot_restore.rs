@@ -60,7 +60,7 @@ impl Operator {
         let reason =
             format!("a snapshot was accepted with a flipped bit in byte {at} of {}", file.len());
         run.verify(checks::BACKUP_CORRUPT, tools.read_snapshot(corrupted).is_err(), reason);
-        let place = run.spec.actions.iter().take_while(|other| other.id != self.fault.0).count();
+        let place = run.spec.faults.iter().take_while(|other| other.id != self.fault.0).count();
         let spare = Member::of(FIRST_SPARE + place as u32 % SPARES);
         let (settings, before) =
             (run.tool_settings(spare, Placement::Alone), run.environment.boot(spare));

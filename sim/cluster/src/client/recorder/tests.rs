@@ -60,7 +60,7 @@ fn only_what_certainly_did_not_happen_is_a_failure() {
 }
 
 #[test]
-fn a_compaction_counts_when_it_was_not_in_the_future() {
+fn a_compcounts_when_it_was_not_in_the_future() {
     let recorder = Recorder::default();
     let compact = |revision| Request::Compact(CompactRequest { revision, physical: false });
     let id = recorder.called(1, M1, 0, put());

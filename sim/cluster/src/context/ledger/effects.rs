@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_reports::verdict::FaultCount;
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::disk::{DiskEffect, DiskHandle};
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
@@ -59,9 +59,9 @@ pub enum Effect {
 
 impl FaultLedger {
     /// Returns the counters of each action. `started` returns whether a member has read its disk since a time.
-    pub(crate) fn action_counts(
+    pub(crate) fn counts(
         &self,
-        actions: &[PlannedAction],
+        actions: &[PlannedFault],
         history: &Recorder,
         disks: &DiskHandle,
         started: &dyn Fn(Member, u64) -> bool,
@@ -97,8 +97,8 @@ impl FaultLedger {
             }
         }
         state.affected = affected;
-        let count = |planned: &PlannedAction| FaultCount {
-            name: planned.action.name().to_owned(),
+        let count = |planned: &PlannedFault| FaultCount {
+            name: planned.fault.word().to_owned(),
             armed: 1,
             fired: state.spans.iter().filter(|span| span.id == planned.id).count() as u64,
             skipped: u64::from(state.skipped.contains(&planned.id)),

@@ -8,24 +8,20 @@ use mettle_scenarios::fault::{
     Between, Crash, Fault, FaultImpact, Maintenance, NetworkFault, OperatorAction, ProcessFault,
     Reset,
 };
-use mettle_spec::{Action, PlannedAction};
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::member::Member;
 
 /// Returns the exemptions of a fault that starts at `start_ns`. They last until the fault is healed.
-pub(super) fn of(
-    planned: &PlannedAction,
-    target: &ResolvedTarget,
-    start_ns: u64,
-) -> Vec<Exemption> {
+pub(super) fn of(planned: &PlannedFault, target: &ResolvedTarget, start_ns: u64) -> Vec<Exemption> {
     let exemption = |(scope, impact)| {
-        let what = format!("{} of {}", planned.action.name(), super::target_name(planned, target));
+        let what = format!("{} of {}", planned.fault.word(), super::target_name(planned, target));
         let cause = Cause { what, impact, fault: Some(planned.id) };
         Exemption { scope, interval: start_ns..u64::MAX, cause }
     };
     if planned.target.client().is_some() {
         return vec![exemption((Scope::Clients(vec![0]), Impact::Outage))];
     }
-    scopes(&planned.action, target).into_iter().map(exemption).collect()
+    scopes(&planned.fault, target).into_iter().map(exemption).collect()
 }
 
 /// Returns an exemption whose cause reads "`what` of `member`".
@@ -38,12 +34,10 @@ pub(crate) fn numbers(members: &[Member]) -> Vec<u64> {
     members.iter().map(|member| u32::from(*member).into()).collect()
 }
 
-fn scopes(action: &Action, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
+fn scopes(fault: &Fault, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
     use Impact::{Outage, Slowdown, Transfer};
-    let fault = action.fault();
     // The model has the times at which these stop a member.
-    if let Some(Fault::Maintenance(Maintenance::CopyData { .. } | Maintenance::SaveBackup { .. })) =
-        fault
+    if let Fault::Maintenance(Maintenance::CopyData { .. } | Maintenance::SaveBackup { .. }) = fault
     {
         return Vec::new();
     }
@@ -51,14 +45,14 @@ fn scopes(action: &Action, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
     let all = [&group[..], &rest].concat();
     let across = Scope::links(group.clone(), rest);
     let clients = (Scope::Clients(group.clone()), Outage);
-    match action.kind().hinders {
+    match fault.kind().hinders {
         FaultImpact::Nothing => Vec::new(),
         // A machine without power does not close its connections, so its clients keep using dead ones.
-        FaultImpact::Group if fault.is_some_and(cuts_power) => {
+        FaultImpact::Group if cuts_power(fault) => {
             vec![(Scope::Members(group), Outage), clients]
         }
         FaultImpact::Group => vec![(Scope::Members(group), Outage)],
-        FaultImpact::GroupSlowed if fault == Some(&Fault::Operator(OperatorAction::MoveLeader)) => {
+        FaultImpact::GroupSlowed if *fault == Fault::Operator(OperatorAction::MoveLeader) => {
             vec![(Scope::Members(group), Transfer)]
         }
         FaultImpact::GroupSlowed => vec![(Scope::Members(group), Slowdown)],
@@ -73,7 +67,7 @@ fn scopes(action: &Action, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
             let impact = if hinders == FaultImpact::Links { Outage } else { Slowdown };
             // All links of the group, including those between its members.
             let around = (Scope::links(group, all), impact);
-            let Some(Fault::Link(fault)) = fault else { return vec![around] };
+            let Fault::Link(fault) = fault else { return vec![around] };
             match fault.between() {
                 _ if target.link => vec![(across, impact)],
                 Between::Peers => vec![around],
@@ -83,7 +77,7 @@ fn scopes(action: &Action, target: &ResolvedTarget) -> Vec<(Scope, Impact)> {
         }
         FaultImpact::Connections => {
             let is_noticed =
-                matches!(fault, Some(Fault::Network(NetworkFault::Reset { how: Reset::Both })));
+                matches!(fault, Fault::Network(NetworkFault::Reset { how: Reset::Both }));
             let peers = (across, if is_noticed { Impact::Reset } else { Outage });
             if target.link { vec![peers] } else { vec![peers, clients] }
         }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use mettle_checker::service::{self, Exemption, Impact, Scope};
+use mettle_checker::service::{Exemption, Impact, Scope};
 use mettle_observe::model::{Impairment, Model};
 use mettle_plans::target::ResolvedTarget;
 use mettle_reports::timeline::FaultSpan;
@@ -17,7 +17,7 @@ use mettle_reports::timeline::Leadership;
 use mettle_scenarios::directed::DirectedTest;
 #[cfg(madsim)]
 use mettle_scenarios::fault::{MemberState, is_switch};
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 #[cfg(madsim)]
 use mettle_world::disk::DiskHandle;
 use mettle_world::member::Member;
@@ -63,7 +63,7 @@ enum Until {
 pub struct Span(usize);
 
 /// Names the members or the client process that a fault hits.
-pub(crate) fn target_name(planned: &PlannedAction, resolved: &ResolvedTarget) -> String {
+pub(crate) fn target_name(planned: &PlannedFault, resolved: &ResolvedTarget) -> String {
     planned.target.client().map_or_else(|| resolved.to_string(), String::from)
 }
 
@@ -83,7 +83,7 @@ impl FaultLedger {
     /// Records that an action begins, and opens its exemptions.
     pub(crate) fn begin(
         &self,
-        planned: &PlannedAction,
+        planned: &PlannedFault,
         resolved: &ResolvedTarget,
         sides: Option<String>,
         now_ns: u64,
@@ -98,7 +98,7 @@ impl FaultLedger {
         state.exemptions.extend(earned.map(|it| (Some(Until::Healed(place)), it)));
         state.spans.push(FaultSpan {
             id,
-            name: planned.action.name().to_owned(),
+            name: planned.fault.word().to_owned(),
             target: target_name(planned, resolved),
             sides,
             start_ns: now_ns,
@@ -345,11 +345,6 @@ impl FaultLedger {
     pub fn exemptions(&self) -> Vec<Exemption> {
         self.state().exemptions.iter().map(|(_, exemption)| exemption.clone()).collect()
     }
-
-    /// Returns [`FaultLedger::exemptions`] converted to the older `FaultSpan` type.
-    pub fn strikes(&self) -> Vec<service::FaultSpan> {
-        self.exemptions().iter().map(Into::into).collect()
-    }
 }
 
 #[cfg(test)]
@@ -383,7 +378,7 @@ mod tests {
         let plan = [planned(1, ProcessFault::Kill), planned(2, ProcessFault::Pause)];
         let (group, rest) = (vec![Member::new(2)], vec![Member::new(1)]);
         let resolved = ResolvedTarget { group, rest, link: false };
-        let span = ledger.fired(&plan[0], &resolved, 5);
+        let span = ledger.begin(&plan[0], &resolved, None, 5);
         ledger.effect(1, Effect::Seen);
         ledger.effect(1, Effect::Seen);
         let counts = ledger.counts(&plan, &Recorder::default(), &disks(), &|_, _| false);
@@ -395,8 +390,8 @@ mod tests {
         let spans = ledger.spans();
         assert_eq!((spans[0].start_ns, spans[0].end_ns), (5, Some(15)));
         assert_eq!((spans[0].name.as_str(), spans[0].target.as_str()), ("kill", "m2"));
-        let [strike] = &ledger.strikes()[..] else { panic!("expected exactly one exemption") };
-        assert_eq!((&strike.group[..], strike.start_ns, strike.end_ns), (&[2][..], 5, 15));
+        let [strike] = &ledger.exemptions()[..] else { panic!("expected exactly one exemption") };
+        assert_eq!((&strike.scope, &strike.interval), (&Scope::Members(vec![2]), &(5..15)));
     }
 
     #[test]

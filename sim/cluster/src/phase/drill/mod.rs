@@ -32,8 +32,8 @@ use futures_util::FutureExt as _;
 use mettle_kinds::Step;
 use mettle_observe::model::{Flags, Role};
 use mettle_reports::timeline::Topic;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
-use mettle_spec::PlannedAction;
 use mettle_world::disk::{DiskHandle, FileClass, Image};
 use mettle_world::host::{ClientNumber, peer_url};
 use mettle_world::member::Member;
@@ -132,7 +132,7 @@ async fn run_all(run: &RunContext) {
             );
         }
         let listed =
-            run.spec.actions.iter().find(|it| it.id == span.id).and_then(PlannedAction::steps);
+            run.spec.faults.iter().find(|it| it.id == span.id).and_then(PlannedFault::steps);
         let mut drill = Drill::new(run, span.id);
         run.observer.begin_drill(MACHINES.end, run.target.log_reader(), drill.faults.trap());
         let Some(outcome) = drill.perform_until_fork(listed).await else { return };

@@ -23,7 +23,7 @@ use mettle_kinds::released::{EPILOGUE, EPILOGUE_ID};
 use mettle_observe::model::Role;
 use mettle_platform::BoxFuture;
 use mettle_scenarios::checks;
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
 use mettle_world::net::Reset;
@@ -130,14 +130,13 @@ async fn run(run: &RunContext, clients: &NodeHandle) {
     }
 }
 
-fn requests(run: &RunContext) -> impl Iterator<Item = &PlannedAction> {
-    run.spec.actions.iter().filter(|it| it.action.name() == EPILOGUE.name)
+fn requests(run: &RunContext) -> impl Iterator<Item = &PlannedFault> {
+    run.spec.faults.iter().filter(|it| it.fault.word() == EPILOGUE.name)
 }
 
 /// Returns the sessions that the plan lists, or else those that the seed draws.
 fn selected(run: &RunContext) -> Vec<(Step, &'static Session)> {
-    let listed =
-        requests(run).filter_map(PlannedAction::steps).reduce(|all, it| [all, it].concat());
+    let listed = requests(run).filter_map(PlannedFault::steps).reduce(|all, it| [all, it].concat());
     let mut selected = Vec::new();
     for session in SESSIONS {
         let Session { name, check, drawn_in: (may_draw, percent), need: (is_met, need), .. } =

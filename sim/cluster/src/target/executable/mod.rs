@@ -35,9 +35,10 @@ use mettle_observe::model::Model;
 use mettle_plans::planner::{self, failed_syncs};
 use mettle_platform::{BoxFuture, Platform};
 use mettle_scenarios::directed::{DirectedTest, Selection};
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::{Plan, Scenario};
-use mettle_spec::{PlannedAction, RunSpec};
+use mettle_spec::RunSpec;
 #[cfg(madsim)]
 use mettle_world::{environment::Environment, member::Member};
 
@@ -186,16 +187,11 @@ impl Target for Executable {
     }
 
     /// Every scenario loads, so a fault at a probe without a counterpart is skipped here.
-    fn adapt(&self, spec: &RunSpec, planned: &PlannedAction) -> Result<PlannedAction, String> {
-        if let Some(reason) = self.programs.refusal(planned.action.kind(), spec.unrestricted) {
+    fn adapt(&self, spec: &RunSpec, planned: &PlannedFault) -> Result<PlannedFault, String> {
+        if let Some(reason) = self.programs.refusal(planned.fault.kind(), spec.unrestricted) {
             return Err(reason.to_owned());
         }
-        if planned
-            .action
-            .fault()
-            .and_then(|fault| self.programs.supported_form(fault, planned.target))
-            .is_some()
-        {
+        if self.programs.supported_form(&planned.fault, planned.target).is_some() {
             return Err(format!("{UNDOCUMENTED} with these options; see docs/etcd.md"));
         }
         let planned = probes::translate(planned.clone());
@@ -291,8 +287,8 @@ impl Target for Executable {
 }
 
 /// Refuses the faults that only an executable can have.
-pub(super) fn refuse_own_faults(planned: &PlannedAction) -> Result<PlannedAction, String> {
-    let is_own = Requirement::from(planned.action.kind()).is_executable()
+pub(super) fn refuse_own_faults(planned: &PlannedFault) -> Result<PlannedFault, String> {
+    let is_own = Requirement::from(planned.fault.kind()).is_executable()
         || probes::needs_executable(planned);
     if is_own { Err("it needs --server".to_owned()) } else { Ok(planned.clone()) }
 }

@@ -4,7 +4,7 @@
 use mettle_excuses::Release;
 use mettle_scenarios::fault::executable::{KERNEL_PROBES, is_probe};
 use mettle_scenarios::fault::{Fault, MemberState, ProcessFault, Task, Trigger};
-use mettle_spec::{Action, PlannedAction};
+use mettle_scenarios::plan::PlannedFault;
 
 /// Only `(*WAL).sync` calls this, after it has flushed its buffer to the file.
 const WAL_WRITTEN: &str = "fn:fileutil.Fdatasync";
@@ -81,14 +81,13 @@ fn of_state(state: MemberState) -> Option<&'static str> {
 }
 
 /// Makes a fault wait for the counterparts of its probes and states.
-pub(crate) fn translate(mut planned: PlannedAction) -> PlannedAction {
+pub(crate) fn translate(mut planned: PlannedFault) -> PlannedFault {
     let rename = |probe: &mut String| {
         if let Some((_, function)) = COUNTERPARTS.iter().find(|(name, _)| name == probe) {
             (*function).clone_into(probe);
         }
     };
-    if let Action::Fault(Fault::Process(ProcessFault::CrashAt { probe, .. })) = &mut planned.action
-    {
+    if let Fault::Process(ProcessFault::CrashAt { probe, .. }) = &mut planned.fault {
         rename(probe);
     }
     if let Some(trigger) = planned.start.as_mut().and_then(|it| it.after.as_mut()) {
@@ -106,20 +105,20 @@ pub(crate) fn translate(mut planned: PlannedAction) -> PlannedAction {
 }
 
 /// Returns the probes that a fault names.
-fn named(planned: &PlannedAction) -> impl Iterator<Item = &str> {
-    let own = planned.action.fault().and_then(Fault::probe);
+fn named(planned: &PlannedFault) -> impl Iterator<Item = &str> {
+    let own = planned.fault.probe();
     own.into_iter().chain(planned.trigger().and_then(Trigger::probe))
 }
 
 /// Returns whether a fault names a probe that only an executable has.
-pub(crate) fn needs_executable(planned: &PlannedAction) -> bool {
+pub(crate) fn needs_executable(planned: &PlannedFault) -> bool {
     named(planned).any(is_probe)
 }
 
 /// Returns the probes that an executable needs for a translated fault.
-pub(crate) fn needed(planned: &PlannedAction) -> impl Iterator<Item = &str> {
-    let stalled = match planned.action {
-        Action::Fault(Fault::Process(ProcessFault::StallTask { task, .. })) => Some(of_task(task)),
+pub(crate) fn needed(planned: &PlannedFault) -> impl Iterator<Item = &str> {
+    let stalled = match planned.fault {
+        Fault::Process(ProcessFault::StallTask { task, .. }) => Some(of_task(task)),
         _ => None,
     };
     named(planned).chain(stalled)

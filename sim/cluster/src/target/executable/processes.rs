@@ -95,7 +95,7 @@ pub(crate) fn start(
     let chosen: &'static Programs = Box::leak(Box::new(chosen.clone()));
     let Environment { streams, net, disk, clock, trace, .. } = environment.clone();
     // The observer counts probes by static names, and a process has only one run.
-    let faults = spec.actions.iter().cloned().map(probes::translate).collect::<Vec<_>>().leak();
+    let faults = spec.faults.iter().cloned().map(probes::translate).collect::<Vec<_>>().leak();
     let needed = faults.iter().flat_map(probes::needed);
     let probes: BTreeSet<_> = needed.filter(|it| it.starts_with(FUNCTION)).collect();
     let (mut functions, (failure, _)) = (BTreeMap::new(), watch::channel(String::new()));

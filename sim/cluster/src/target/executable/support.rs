@@ -92,7 +92,7 @@ impl Programs {
         if traffic.calls.proxy_permille.least() == 0 {
             traffic.calls.proxy_permille = Number::One(0);
         }
-        traffic.weights = traffic.weights.clone().with_edge_cases(false);
+        traffic.weights.edge_cases = false;
         scenario
     }
 
@@ -129,7 +129,7 @@ pub(crate) fn check(spec: &RunSpec, server: Capabilities) -> Result<(), HarnessE
         (!spec.plants.is_empty(), "planted bugs"),
         (spec.has_roles(), "arbiters and read replicas"),
         (spec.traffic.cache_clients > 0 && !server.serves_library_streams, "cache clients"),
-        (spec.edge_cases && !server.handles_edge_cases, "edge cases"),
+        (spec.traffic.weights.edge_cases && !server.handles_edge_cases, "edge cases"),
     ];
     let Some((_, what)) = needs.into_iter().find(|(has, _)| *has) else { return Ok(()) };
     Err(HarnessError::Endpoints {

@@ -47,4 +47,4 @@ pub use self::{
 };
 pub use servers::RealServers;
 pub use settings::{Address, Allowed, Endpoints, Real, Servers};
-pub(crate) use supported_faults::can_inject;
+pub use supported_faults::can_inject;

@@ -2,7 +2,8 @@
 
 use mettle_observe::model::Model;
 use mettle_platform::{BoxFuture, Platform};
-use mettle_spec::{PlannedAction, RunSpec};
+use mettle_scenarios::plan::PlannedFault;
+use mettle_spec::RunSpec;
 
 use super::{Real, Servers, can_inject};
 use crate::target::{Boot, Capabilities, Ended, Process, Scope, Target, Tools};
@@ -60,7 +61,7 @@ impl Target for RealServers {
         if self.settings.promises { Scope::All } else { Scope::Etcd }
     }
 
-    fn adapt(&self, _: &RunSpec, planned: &PlannedAction) -> Result<PlannedAction, String> {
+    fn adapt(&self, _: &RunSpec, planned: &PlannedFault) -> Result<PlannedFault, String> {
         can_inject(planned).map(|()| planned.clone()).map_err(str::to_owned)
     }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use mettle_checker::service::{Exemption, FaultSpan, Impact};
+use mettle_checker::service::{Exemption, Impact};
 use mettle_world::clock::Now;
 
 use super::run_queue::Queued;
@@ -92,11 +92,6 @@ impl Stalls {
             all.iter().map(|(from_ns, to_ns)| exempt("stall of this machine", *from_ns..*to_ns));
         [start].into_iter().chain(stalls).collect()
     }
-
-    /// Returns [`Stalls::exemptions`] converted to the older `FaultSpan` type.
-    pub fn strikes(&self, members: u32) -> Vec<FaultSpan> {
-        self.exemptions(members).iter().map(Into::into).collect()
-    }
 }
 
 #[cfg(test)]
@@ -119,7 +114,7 @@ mod tests {
         stalls.has_started(700);
         stalls.has_started(500);
         let spans: Vec<_> =
-            stalls.strikes(3).iter().map(|span| (span.start_ns, span.end_ns)).collect();
+            stalls.exemptions(3).iter().map(|it| (it.interval.start, it.interval.end)).collect();
         assert_eq!(
             spans,
             [(0, 700), (second, second + 400_000_000), (3 * second, 4 * second + 100_000_000)]

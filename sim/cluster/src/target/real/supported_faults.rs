@@ -1,14 +1,14 @@
 //! Decides which faults can be injected into real processes.
 
 use mettle_scenarios::fault::Trigger;
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 
 /// Returns an error with the reason if a fault cannot be injected into real processes.
-pub(crate) fn can_inject(planned: &PlannedAction) -> Result<(), &'static str> {
+pub fn can_inject(planned: &PlannedFault) -> Result<(), &'static str> {
     if let Some(Trigger::Probe(_) | Trigger::State(_)) = planned.trigger() {
         return Err("real processes do not report probes or states");
     }
-    planned.action.kind().only_simulated.map_or(Ok(()), Err)
+    planned.fault.kind().only_simulated.map_or(Ok(()), Err)
 }
 
 #[cfg(test)]
@@ -21,7 +21,7 @@ mod tests {
         let done = |kind: &str| {
             let plan =
                 test_plan(&format!("[traffic]\nduration = '30s'\n[[fault]]\nkind = '{kind}'"));
-            can_inject(&(&plan.faults[0]).into()).is_ok()
+            can_inject(&plan.faults[0]).is_ok()
         };
         for kind in ["kill", "pause", "stop", "partition", "slow_link", "reset", "loss", "abandon"]
         {

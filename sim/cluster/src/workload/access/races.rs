@@ -3,8 +3,8 @@
 use futures_util::future::{join, join_all};
 use mettle_checker::access::LOCK_SLOT;
 use mettle_checker::history::Request;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::MILLISECOND;
-use mettle_spec::PlannedAction;
 use mettle_world::host::ClientNumber;
 use mettle_world::stream::Stream;
 
@@ -35,7 +35,7 @@ pub(super) async fn run_all(root: &Actor) {
     join_all(races).await;
 }
 
-async fn run_one(mut user: Actor, planned: &PlannedAction) -> Option<()> {
+async fn run_one(mut user: Actor, planned: &PlannedFault) -> Option<()> {
     let (run, conflict) = (user.run.clone(), race::conflict(planned));
     let mut stream = Race::stream(&run, planned);
     let slot = if conflict == "lock" { LOCK_SLOT } else { stream.below(LOCK_SLOT.into()) as u8 };

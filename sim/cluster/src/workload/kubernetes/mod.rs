@@ -15,7 +15,7 @@ use futures_util::future::{join_all, select_all};
 use mettle_checker::history::{Blob, Request, Response};
 use mettle_kinds::kubernetes::{KUBERNETES, SERVERS};
 use mettle_observe::wait::RunEvent;
-use mettle_spec::PlannedAction;
+use mettle_scenarios::plan::PlannedFault;
 use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
@@ -33,8 +33,8 @@ const FIRST_HOST: u16 = 80;
 /// The keys of the objects that the caches hold.
 const PODS: [&str; 2] = ["/registry/pods/", "/registry/pods0"];
 
-fn requests(run: &RunContext) -> impl Iterator<Item = &PlannedAction> {
-    run.spec.actions.iter().filter(|it| it.action.name() == KUBERNETES.name)
+fn requests(run: &RunContext) -> impl Iterator<Item = &PlannedFault> {
+    run.spec.faults.iter().filter(|it| it.fault.word() == KUBERNETES.name)
 }
 
 /// The first action that fires decides the settings.
@@ -49,7 +49,7 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     });
 }
 
-async fn serve(run: RunContext, planned: PlannedAction) {
+async fn serve(run: RunContext, planned: PlannedFault) {
     let server = async |number: u64| {
         let client = run.client(ClientNumber::auxiliary(FIRST_HOST + number as u16));
         let server =
@@ -61,7 +61,7 @@ async fn serve(run: RunContext, planned: PlannedAction) {
 
 struct ApiServer<'a> {
     run: &'a RunContext,
-    planned: &'a PlannedAction,
+    planned: &'a PlannedFault,
     number: u64,
     client: Client,
     cache: Arc<Mutex<Cache>>,

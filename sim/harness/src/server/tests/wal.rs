@@ -11,7 +11,9 @@ use mettle_server::identity::Identity;
 use mettle_server::wal::{Options, Scan, Wal};
 use mettle_world::member::Member;
 
-use crate::observe::{COMMITTED_DURABLE, Rules, Segment, WalSource};
+use mettle_observe::rules::Rules;
+use mettle_observe::wal::{Segment, WalSource};
+use mettle_scenarios::checks::COMMITTED_DURABLE;
 
 /// Returns a WAL's bytes after each of five synced single-entry batches. Entry 3 is written twice, in different terms.
 fn log(member: u64) -> Vec<Vec<u8>> {

@@ -25,7 +25,6 @@ use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_scenarios::fault::{Fault, Group, Maintenance, Target};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
-use mettle_spec::PlannedAction;
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
 use tokio::sync::{Mutex, OwnedMutexGuard, RwLock};
@@ -93,7 +92,7 @@ fn maintainer(run: &RunContext) -> OwnedMutexGuard<Option<Maintainer>> {
 }
 
 /// Starts the marker clients, unless an earlier action has.
-fn prepare(run: &RunContext, planned: &PlannedAction) {
+fn prepare(run: &RunContext, planned: &PlannedFault) {
     if let Ok(mut maintainer) = run.model().shared(Mutex::<Option<Maintainer>>::default).try_lock()
     {
         maintainer.get_or_insert_with(|| Maintainer::new(run, planned));
@@ -122,7 +121,7 @@ pub(in crate::action) async fn run(
 }
 
 impl Maintainer {
-    fn new(run: &RunContext, first: &PlannedAction) -> Maintainer {
+    fn new(run: &RunContext, first: &PlannedFault) -> Maintainer {
         let (copies, backup, forced) = Default::default();
         Maintainer {
             run: run.clone(),
@@ -161,9 +160,9 @@ impl Maintainer {
     }
 
     /// Returns the machines that an action applies to, or the reason to skip it.
-    fn resolve(&self, planned: &PlannedAction) -> Result<ResolvedTarget, String> {
+    fn resolve(&self, planned: &PlannedFault) -> Result<ResolvedTarget, String> {
         use Maintenance as M;
-        let Some(Fault::Maintenance(action)) = planned.action.fault() else {
+        let Fault::Maintenance(action) = &planned.fault else {
             unreachable!("only maintenance is registered with this scheduling")
         };
         let (run, model) = (&self.run, self.run.model());
@@ -197,7 +196,11 @@ impl Maintainer {
             }
             _ => {}
         }
-        let view = ClusterView { running: fitting, struck: planned.involved(run), ..run.view() };
+        let view = ClusterView {
+            running: fitting,
+            struck: mettle_plans::inject::start::involved(run, planned),
+            ..run.view()
+        };
         let mut group = view
             .resolve(planned.id, target)
             .ok_or_else(|| format!("{}: no such machine is {what}", planned.target))?

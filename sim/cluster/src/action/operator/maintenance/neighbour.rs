@@ -11,8 +11,8 @@ use mettle_checker::history::{Request, Response};
 use mettle_kinds::released::{NEIGHBOUR_ADDS, NEIGHBOUR_FLAGS};
 use mettle_observe::model::{Flags, Role};
 use mettle_scenarios::checks::{MUST_SERVE, SAME_CONTENTS};
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::SECOND;
-use mettle_spec::PlannedAction;
 use mettle_world::host::{ClientNumber, peer_url};
 use mettle_world::member::Member;
 use mettle_world::stream::FaultId;
@@ -61,7 +61,7 @@ impl Neighbour {
 }
 
 /// Starts the neighbour with the traffic, and writes its key.
-fn prepare(run: &RunContext, planned: &PlannedAction) {
+fn prepare(run: &RunContext, planned: &PlannedFault) {
     let neighbour = Neighbour::of(run);
     if !run.capabilities().follows_recovery_tables || neighbour.state().running.is_some() {
         return;
@@ -101,7 +101,7 @@ fn own_entry() -> Vec<(Member, String)> {
     vec![(MACHINE, peer_url(MACHINE))]
 }
 
-async fn adds(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
+async fn adds(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     let (neighbour, mut added) = (Neighbour::of(run), Vec::new());
     let Some(client) = neighbour.state().running.as_ref().map(|it| it.1.beside()) else { return };
     let end_ns = planned.at_ns + planned.duration_ns;
@@ -131,7 +131,7 @@ async fn adds(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
     }
 }
 
-async fn copies_flags(run: &RunContext, planned: &PlannedAction, group: &[Member]) {
+async fn copies_flags(run: &RunContext, planned: &PlannedFault, group: &[Member]) {
     let id = FaultId(planned.id);
     let down: Vec<_> = group.iter().copied().filter(|it| run.cluster.take_down(*it, id)).collect();
     for &member in &down {

@@ -5,20 +5,25 @@
 
 use std::future::Future;
 use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
 
 use madsim::runtime::Runtime;
 use madsim::time::TimeHandle;
+use mettle_cluster::members::Cluster;
+use mettle_observe::observer::Observer;
 use mettle_platform::{BoxFuture, Platform};
+use mettle_reports::timeline::Stop;
 use mettle_server::probe::NAMES;
 use mettle_world::disk::{DiskFault, FailedSync, FileClass, Keep, PowerLoss};
-use mettle_world::environment::EnvironmentConfig;
-use mettle_world::stream::Streams;
+use mettle_world::environment::{Environment, EnvironmentConfig};
+use mettle_world::member::Member;
+use mettle_world::stream::{FaultId, Streams};
 use mettle_world::trace::{Keep as KeepLines, Trace};
 use tokio::sync::{Mutex, mpsc};
 
-use super::*;
-use crate::planner;
-use crate::system::{Cause, Ended, LogReader, MemberSpec, Mettle, Process};
+use crate::custom::Custom;
+use crate::system::{Cause, Ended, LogReader, MemberSpec, Mettle, Process, System};
 
 /// Environment variable that marks the subprocess of a test.
 const ALONE: &str = "METTLE_TEST_ALONE";
@@ -116,14 +121,18 @@ fn story<F: Future<Output = ()>>(body: impl FnOnce(Fixture) -> F + Send + 'stati
         runtime.block_on(async move {
             let text = "title = 't'\nwhy = 'w'\n[cluster]\nmembers = 1\n";
             let scenario = mettle_scenarios::parse("x", "test/x", text, NAMES).unwrap();
-            let plan = Arc::new(planner::plan(&scenario, 1, &[]));
+            let plan =
+                Arc::new(super::choose(&Custom::default(), None, None).plan(&scenario, 1, &[]));
             let (exit, exits) = mpsc::unbounded_channel();
             let system: Arc<dyn System> = Arc::new(Interruptible(Arc::new(Mutex::new(exits))));
             let trace = Trace::new(KeepLines::Nothing);
             let (streams, config) = (Streams::new(1), EnvironmentConfig::default());
             let environment = Environment::new(streams, config, trace);
-            let observer = Observer::new(environment.clone(), &plan, system.log_reader());
-            let cluster = Cluster::start(&system, &plan, environment.clone(), &observer);
+            let options = crate::server::observer_options(&plan, system.log_reader());
+            let target = super::choose(&Custom { system, ..Custom::default() }, None, None);
+            let spec = Arc::new(mettle_spec::RunSpec::from(plan));
+            let observer = Observer::new(environment.clone(), &spec, options);
+            let cluster = Cluster::start(&target, &spec, environment.clone(), &observer);
             let story = Fixture { cluster, environment, observer, exit };
             story.wait(3000 * MS).await;
             assert!(story.runs() && story.acts().await, "the member must be healthy at the start");
@@ -155,7 +164,7 @@ fn a_command_on_a_killed_leaders_machine_is_not_a_leader() {
         let (cluster, observer) = (&story.cluster, &story.observer);
         assert!(observer.in_office().contains_key(&M1));
         assert!(cluster.kill(M1, FIRST));
-        let _platform = cluster.inner().start_command(M1);
+        let _platform = cluster.start_command(M1);
         assert!(story.environment.is_alive(M1) && observer.in_office().is_empty());
     });
 }
@@ -164,14 +173,14 @@ fn a_command_on_a_killed_leaders_machine_is_not_a_leader() {
 fn an_old_copy_explains_one_rejection_and_no_other_exit() {
     story(|story| async move {
         let (cluster, rejection) = (&story.cluster, Cause::Lost(FileClass::Wal));
-        cluster.inner().set_old_copy(M1, true);
+        cluster.set_old_copy(M1, true);
         for cause in [Cause::Own, rejection, rejection] {
             story.exit.send(Ended { reason: String::new(), cause, for_good: false }).unwrap();
             story.wait(3000 * MS).await;
         }
         let explained: Vec<_> = cluster.exits().iter().map(|it| it.explained).collect();
         assert_eq!(explained, [false, true, false]);
-        let excuses: Vec<_> = story.observer.inner().model().excuses().counts().collect();
+        let excuses: Vec<_> = story.observer.model().excuses().counts().collect();
         assert!(excuses.contains(&("exit_old_copy", 1)), "{excuses:?}");
     });
 }
@@ -208,7 +217,7 @@ fn a_fenced_member_does_nothing_more_and_starts_when_its_time_has_come() {
         story.wait(200 * MS).await;
         assert!(story.runs() && story.acts().await);
         assert_eq!(
-            (cluster.life(M1), cluster.exits().len()),
+            (cluster.boot_number(M1), cluster.exits().len()),
             (2, 0),
             "fencing does not count as an exit"
         );
@@ -261,7 +270,7 @@ fn a_member_that_exits_too_often_stays_down_until_the_faults_end() {
         story.break_syncs(FIRST);
         assert!(cluster.kill(M1, SECOND));
         cluster.release(M1, SECOND);
-        let ends = story.ends(members::STARTS_PER_MINUTE_MAX + 1).await;
+        let ends = story.ends(mettle_cluster::members::STARTS_PER_MINUTE_MAX + 1).await;
         let last: Vec<bool> = ends.iter().map(|end| end.last).collect();
         assert_eq!(last, [false, false, false, false, false, true]);
         assert_eq!(cluster.gone(), [M1]);

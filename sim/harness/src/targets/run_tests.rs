@@ -2,13 +2,12 @@
 //!
 //! The server's hook can be set only once per process, so a single test makes all the assertions.
 
+use mettle_cluster::outcome::Convergence;
+use mettle_cluster::run::{Options, simulate};
 use mettle_server::probe::NAMES;
 use mettle_world::trace::{Keep, Trace};
 
-use super::*;
 use crate::custom::Custom;
-use crate::outcome::Convergence;
-use crate::planner;
 
 const SCENARIO: &str = "
 title = 'A member is killed'
@@ -33,12 +32,12 @@ for = '1s'
 #[test]
 fn a_run_returns_a_complete_outcome() {
     let scenario = mettle_scenarios::parse("x", "test/kill", SCENARIO, NAMES).unwrap();
-    let plan = planner::plan(&scenario, 1, &[]);
+    let plan = super::choose(&Custom::default(), None, None).plan(&scenario, 1, &[]);
     let trace = Trace::new(Keep::Nothing);
-    let outcome = run(
-        &plan,
-        RunOptions { log: None, trace, tape: true, fork: None, custom: Custom::default() },
-    );
+    let custom = Custom::default();
+    let subject = custom.subject(super::choose(&custom, None, None));
+    let (outcome, _) =
+        simulate(&(&plan).into(), Options { is_reported: true, ..Options::new(subject, trace) });
 
     assert!(outcome.panic.is_none() && outcome.harness.is_none(), "{outcome:?}");
     assert_eq!(outcome.violations, []);
