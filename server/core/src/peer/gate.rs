@@ -107,12 +107,20 @@ impl Gate {
         self.confirmed().get(&claim.member) == Some(&claim.voucher)
     }
 
+    /// Returns whether a peer URL in this member's own list confirms the claim within `patience`.
+    pub(super) async fn confirms(&self, claim: Claim, patience: Duration) -> bool {
+        if self.has_confirmed(claim) {
+            return true;
+        }
+        let addrs = listed_at(&self.platform, &self.shown.report().members, claim.member);
+        self.call_back(claim, addrs, patience).await
+    }
+
     pub(super) async fn admit(&self, claim: Claim) -> Result<Admission, Status> {
-        let own = self.shown.report().clone();
-        let addrs = listed_at(&self.platform, &own.members, claim.member);
-        if self.has_confirmed(claim) || self.call_back(claim, addrs, self.election_timeout).await {
+        if self.confirms(claim, self.election_timeout).await {
             return Ok(Admission::Confirmed);
         }
+        let own = self.shown.report().clone();
         let Some(survey) = self.survey(claim, own).await else { return Ok(Admission::Confirmed) };
         if !survey.has_quorum() || !survey.has_leader && self.stays_leaderless().await {
             probe!("unconfirmed peer admitted");
@@ -122,7 +130,8 @@ impl Gate {
         Err(refusal())
     }
 
-    /// Returns an error once a sender that was only needed no longer is. Never returns if it is confirmed first.
+    /// Returns an error once the known members can serve without an unconfirmed sender. Never returns if the sender is
+    /// confirmed first.
     pub(super) async fn revoked(&self, claim: Claim) -> Status {
         loop {
             self.platform.clock.sleep(self.election_timeout).await;
@@ -191,7 +200,8 @@ impl Gate {
     async fn ask(&self, member: MemberRecord) -> Answer {
         let Gate { platform, own, election_timeout, .. } = self;
         let addrs = reach_all(&*platform.net, &member);
-        let reply = ask_in_turn(addrs, |addr| report::query(platform, *own, member.id, addr));
+        let asker = (*own, &self.shown.vouchers);
+        let reply = ask_in_turn(addrs, |addr| report::query(platform, asker, member.id, addr));
         let reply = timeout(&*platform.clock, *election_timeout, reply).await;
         Answer::Peer(member.id, reply.ok().and_then(|reply| reply.ok()?.report))
     }

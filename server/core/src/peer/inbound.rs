@@ -41,6 +41,9 @@ const SNAPSHOT_SILENCE_MAX: Duration = Duration::from_secs(15);
 /// Idle timeout of a Raft stream, in keep-alive intervals. The sender sends a frame in every interval, so a longer
 /// silence may mean that the framing is corrupt.
 const IDLE_INTERVALS_MAX: u32 = 3;
+/// Shorter than the timeout of the request itself, so that a member that cannot be reached still gets its response.
+const REJOIN_CALLBACK_TIMEOUT: Duration = Duration::from_millis(900);
+
 /// An inbound stream with an idle timer.
 struct Frames<'a> {
     stream: Streaming<Frame>,
@@ -219,8 +222,7 @@ impl<I: Inbox> PeerService<I> {
         &self,
         request: Request<StandingRequest>,
     ) -> Result<Response<ReportResponse>, Status> {
-        let head = request.into_inner().head;
-        let known = self.life_of(head).await?;
+        let known = self.life_of(request).await?;
         let mut own = self.register.own().report().clone();
         if self.register.own().vote_floor().is_some() {
             own.condition = Condition::OldCopy;
@@ -230,13 +232,20 @@ impl<I: Inbox> PeerService<I> {
     }
 
     /// Returns the requester's incarnation on record. If the header has another non-zero one, it asks to rejoin.
-    async fn life_of(&self, head: Option<Head>) -> Result<BootId, Status> {
-        let speaker = self.requester(head)?;
+    async fn life_of(&self, request: Request<StandingRequest>) -> Result<BootId, Status> {
+        let speaker = self.requester(request.get_ref().head)?;
         let (member, wanted) = (speaker.identity.member_id, speaker.beginning.life);
         let life = self.register.life_of(member);
         if wanted.incarnation != 0 && wanted != life {
             probe!("peer asks to rejoin");
-            self.give(Received::Rejoins { member, life: wanted }).await?;
+            let claim = Claim { member, voucher: Voucher::of(request.metadata()) };
+            let is_confirmed = match &self.gate {
+                Some(gate) => Box::pin(gate.confirms(claim, REJOIN_CALLBACK_TIMEOUT)).await,
+                None => true,
+            };
+            if is_confirmed {
+                self.give(Received::Rejoins { member, life: wanted }).await?;
+            }
         }
         Ok(life)
     }
@@ -403,7 +412,7 @@ impl<I: Inbox> Peer for PeerService<I> {
         &self,
         request: Request<StandingRequest>,
     ) -> Result<Response<StandingResponse>, Status> {
-        let known = self.life_of(request.into_inner().head).await?;
+        let known = self.life_of(request).await?;
         Ok(Response::new(status::response(self.register.is_empty(), known)))
     }
 
@@ -435,8 +444,12 @@ impl<I: Inbox> Peer for PeerService<I> {
         &self,
         request: Request<LeaseRequest>,
     ) -> Result<Response<LeaseResponse>, Status> {
+        let member = self.requester(request.get_ref().head)?.identity.member_id;
+        let claim = Claim { member, voucher: Voucher::of(request.metadata()) };
+        if let Some(gate) = self.gate.as_ref().filter(|gate| !gate.has_confirmed(claim)) {
+            Box::pin(gate.admit(claim)).await?;
+        }
         let (request, mut replies) = (request.into_inner(), Vec::new());
-        self.requester(request.head)?;
         let received_at = self.clock.now();
         for lease::LeaseQuery { id, renews } in lease::questions(&request)? {
             let (reply, time) = oneshot::channel();

@@ -11,7 +11,7 @@ use mettle_api::peer::peer_client::PeerClient;
 use mettle_api::peer::{LeaseRequest, LeaseResponse};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::Peers;
 use super::checksum::{crc_of_lease, damaged, open, seal};
@@ -73,7 +73,7 @@ impl Peers {
         let link = self.0.links.get(to).ok_or_else(|| Status::not_found("no such member"))?;
         let channel = link.questions(&self.0.platform);
         let head = Some(header(self.0.own, to));
-        let mut request = Request::new(LeaseRequest { head, ..asked });
+        let mut request = self.voucher_for(to).attach(LeaseRequest { head, ..asked });
         request.set_timeout(REQUEST_TIMEOUT);
         let answer = PeerClient::new(channel.clone()).lease(request).await;
         Ok(answer.inspect_err(|_| channel.renew())?.into_inner())

@@ -81,10 +81,9 @@ pub use members::{Roster, ask as ask_members, supports_auth};
 pub use records::{RECORDS_MAX, RecordCopies, RecordName, ask as ask_records};
 pub use registry::PeerRegistry;
 pub use rejection::Rejection;
-pub use report::{Condition, Report, ask as ask_report};
-pub use report::{Stake, query};
+pub use report::{Condition, Report, Stake, query};
 pub use state_transfer::ask as ask_state;
-pub use status::{PeerStatus, ask as ask_standing};
+pub use status::PeerStatus;
 pub use traffic::{PeerCounters, Traffic};
 pub use voucher::Vouchers;
 

@@ -12,6 +12,7 @@ use super::history::History;
 use super::outbound::channel;
 use super::rejection::is_removed;
 use super::status::{self, PeerStatus, REQUEST_TIMEOUT};
+use super::voucher::Vouchers;
 use crate::command::MemberRecord;
 use crate::consensus::types::{Index, NodeId, Term};
 use crate::identity::{BootId, Identity};
@@ -68,29 +69,23 @@ pub struct Reply {
     pub stake: Option<Stake>,
 }
 
-/// Like [`ask_standing`](super::ask_standing), but also fetches the peer's report. The report is `None` if the peer
-/// runs an earlier release or this member was removed.
+/// Sends the `Report` request, or `Standing` to a peer that does not implement it. An incarnation in `own` is also a
+/// request to rejoin.
 ///
 /// # Errors
 /// Fails if the peer does not respond or a different member is at `addr`.
-pub async fn ask(
-    platform: &Platform,
-    own: PeerHello,
-    to: NodeId,
-    addr: SocketAddr,
-) -> Result<(PeerStatus, Option<Report>), Status> {
-    query(platform, own, to, addr).await.map(|reply| (reply.status, reply.report))
-}
-
-/// Sends the `Report` request, or `Standing` to a peer that does not implement it.
 pub async fn query(
     platform: &Platform,
-    own: PeerHello,
+    (own, vouchers): (PeerHello, &Vouchers),
     to: NodeId,
     addr: SocketAddr,
 ) -> Result<Reply, Status> {
     let bare = |status| Reply { status, report: None, stake: None };
-    let mut request = Request::new(StandingRequest { head: Some(header(own, to)) });
+    let message = StandingRequest { head: Some(header(own, to)) };
+    let mut request = match own.beginning.life.incarnation {
+        0 => Request::new(message),
+        _ => vouchers.for_peer(platform, to).attach(message),
+    };
     request.set_timeout(REQUEST_TIMEOUT);
     let response = match ReporterClient::new(channel(platform, addr)).report(request).await {
         Err(status) if status.code() == Code::Unimplemented => {

@@ -36,7 +36,7 @@ pub struct PeerStatus {
 ///
 /// # Errors
 /// Fails if the peer does not respond or a different member is at `addr`.
-pub async fn ask(
+pub(super) async fn ask(
     platform: &Platform,
     own: PeerHello,
     to: NodeId,

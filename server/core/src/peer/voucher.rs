@@ -1,7 +1,8 @@
 //! Proves that a request comes from the process at a member's listed peer URL.
 //!
 //! Member ids are public. So a process attaches a random *voucher* to what it sends to a peer, and the peer calls the
-//! listed URL back to ask whether the voucher was issued there. The question is a header of a `Report` call.
+//! listed URL back to ask whether the voucher was issued there. That callback is a `Report` request with a voucher and
+//! without an incarnation.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,7 +22,7 @@ use crate::platform::{Platform, timeout};
 
 const VOUCHER: &str = "mettle-voucher";
 
-/// A secret between one process and one of its peers. The default, which is never issued, stands for none.
+/// A random number that only one process and one of its peers know. Zero means that the request had none.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Voucher(u64);
 
@@ -69,13 +70,14 @@ impl Vouchers {
         *self.issued().entry(to).or_insert_with(|| Voucher(platform.entropy.next_u64().max(1)))
     }
 
-    /// Answers a call back, if the request is one.
+    /// Answers a callback. Returns `None` for any other request.
     pub(super) fn confirm(
         &self,
         request: &Request<StandingRequest>,
     ) -> Option<Result<Response<ReportResponse>, Status>> {
         request.metadata().get(VOUCHER)?;
-        let issued = request.get_ref().head.and_then(|it| self.issued().get(&it.from).copied());
+        let head = request.get_ref().head.filter(|head| head.incarnation == 0)?;
+        let issued = self.issued().get(&head.from).copied();
         Some(if issued == Some(Voucher::of(request.metadata())) {
             Ok(Response::new(ReportResponse::default()))
         } else {

@@ -66,7 +66,7 @@ impl Driver {
 
     async fn ask(&self, from: Contact, rejoin: Option<BootId>) -> Option<Reply> {
         let (platform, addr) = (&self.host.platform, self.address(&from)?);
-        let own = self.hello(rejoin.unwrap_or_default());
+        let own = (self.hello(rejoin.unwrap_or_default()), self.host.port.vouchers());
         let report = OptionFuture::from(from.id.map(|to| peer::query(platform, own, to, addr)));
         let (listing, report) = join(peer::query_members(platform, addr), report).await;
         let listing = listing.ok();

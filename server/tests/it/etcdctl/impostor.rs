@@ -6,7 +6,7 @@ use std::time::Duration;
 use mettle_core::consensus::types::{Message, MessageBody};
 use mettle_core::identity::{BootId, Identity};
 use mettle_core::peer::{
-    self, BootState, ConnectionSettings, PeerHello, Peers, Spawn, Traffic, Vouchers,
+    self, BootState, ConnectionSettings, LeaseQuery, PeerHello, Peers, Spawn, Traffic, Vouchers,
 };
 use mettle_core::platform::real;
 use tonic::Code;
@@ -16,6 +16,7 @@ use super::copies::{QUICK, until};
 use crate::peer_registration::Nowhere;
 
 const FORGED_TERM: u64 = 1000;
+const FORGED_INCARNATION: u64 = 99;
 
 #[test(needs(ETCDCTL))]
 #[tokio::main]
@@ -34,12 +35,17 @@ async fn an_impostor_is_refused_while_the_members_have_a_quorum() {
         identity: Identity { cluster_id: roster.cluster_id, member_id },
         beginning: BootState { life, term: FORGED_TERM, last_index: 0 },
     };
+    let vouchers = Vouchers::default();
+    let query = async |from, life| {
+        peer::query(&platform, (hello(from, life), &vouchers), to, addr).await.unwrap()
+    };
     let mut impostors = Vec::new();
     for from in [running, stopped, unlisted] {
         // A member tells anybody the incarnation that it expects.
-        let known = peer::query(&platform, hello(from, BootId::default()), to, addr).await.unwrap();
-        let own = hello(from, BootId { boot: known.status.life.boot + 1, ..known.status.life });
-        let state = peer::ask_state(&platform, (own, &Vouchers::default()), to, addr).await;
+        let known = query(from, BootId::default()).await.status.life;
+        query(from, known.anew(FORGED_INCARNATION)).await;
+        let own = hello(from, BootId { boot: known.boot + 1, ..known });
+        let state = peer::ask_state(&platform, (own, &vouchers), to, addr).await;
         assert_eq!(state.err().map(|status| status.code()), Some(Code::PermissionDenied));
         let settings = ConnectionSettings {
             outbox_messages: 8,
@@ -51,6 +57,8 @@ async fn an_impostor_is_refused_while_the_members_have_a_quorum() {
         let spawn: Spawn = Arc::new(|work| drop(tokio::spawn(work)));
         let peers = Peers::start(own, &platform, &[(to, addr)].into(), settings, &Nowhere, spawn);
         assert_eq!(peers.introduce(to).await.unwrap_err().code(), Code::PermissionDenied);
+        let renewal = peers.ask_lessor(to, &[LeaseQuery { id: 1, renews: true }]).await;
+        assert_eq!(renewal.unwrap_err().code(), Code::PermissionDenied);
         impostors.push((from, peers));
     }
     let term_after_forged_votes = async || {
@@ -59,13 +67,14 @@ async fn an_impostor_is_refused_while_the_members_have_a_quorum() {
             peers.send(Message { from: *from, to, term: FORGED_TERM, body });
         }
         platform.clock.sleep(Duration::from_millis(100)).await;
-        let asker = hello(unlisted, BootId::default());
-        peer::query(&platform, asker, to, addr).await.unwrap().report.unwrap().term
+        query(unlisted, BootId::default()).await.report.unwrap().term
     };
     for _ in 0..10 {
         assert!(term_after_forged_votes().await < FORGED_TERM);
     }
     until(&cluster, 1, "put k served", "OK");
+    let on_record = query(running, BootId::default()).await.status.life;
+    assert_ne!(on_record.incarnation, FORGED_INCARNATION, "the request to rejoin was committed");
 
     // Alone, the member cannot tell an impostor from a member that was added in its absence.
     cluster.kill(1);
