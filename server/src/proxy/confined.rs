@@ -1,8 +1,10 @@
 //! Confines the services other than KV and Watch to the proxy's namespace.
 
+use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use futures_util::stream::unfold;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::lease_client::LeaseClient;
 use mettle_api::v3electionpb::election_client::ElectionClient;
@@ -14,13 +16,17 @@ use mettle_api::v3electionpb::{
 use mettle_api::v3lockpb::lock_client::LockClient;
 use mettle_api::v3lockpb::lock_server::{Lock, LockServer};
 use mettle_api::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
-use tokio_stream::{Stream, StreamExt as _};
+use tokio::sync::oneshot;
+use tokio_stream::{Stream, StreamExt as _, once};
 use tonic::service::Routes;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
 use super::caller::Caller;
 use super::forward::Upstream;
 use super::method::AUTHENTICATE;
+
+/// How many checked leases a stream of renewals remembers.
+const CHECKED_LEASES_MAX: usize = 1024;
 
 /// Adds the Lock and Election services, with the prefix on their names and keys.
 pub(super) fn add_services(routes: Routes, message_bytes: usize) -> Routes {
@@ -32,11 +38,10 @@ pub(super) fn add_services(routes: Routes, message_bytes: usize) -> Routes {
 /// Returns whether a method may be forwarded as it is. The others read or destroy what other namespaces hold, or
 /// administer the whole cluster.
 pub(super) fn may_forward(path: &str) -> bool {
-    const METHODS: [&str; 5] = [
+    const METHODS: [&str; 4] = [
         AUTHENTICATE,
         "/etcdserverpb.Auth/AuthStatus",
         "/etcdserverpb.Lease/LeaseGrant",
-        "/etcdserverpb.Lease/LeaseKeepAlive",
         "/etcdserverpb.Maintenance/Status",
     ];
     METHODS.contains(&path) || !path.starts_with("/etcdserverpb.")
@@ -48,19 +53,57 @@ pub(super) fn refusal() -> Status {
     )
 }
 
-/// Revokes a lease, unless that would delete a key of another namespace.
+/// Fails if a key of another namespace is attached to the lease.
+async fn check_lease(caller: &Arc<Caller>, id: i64) -> Result<(), Status> {
+    let attached = pb::LeaseTimeToLiveRequest { id, keys: true };
+    let mut keys = leases(caller).lease_time_to_live(attached).await?.into_inner().keys;
+    keys.iter_mut().all(|key| caller.state.namespace.leave(key)).then_some(()).ok_or_else(refusal)
+}
+
 pub(super) async fn revoke(
     request: Request<pb::LeaseRevokeRequest>,
 ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
     let (caller, request) = open(request);
-    let mut leases =
-        LeaseClient::new(Upstream(Arc::clone(&caller))).max_decoding_message_size(usize::MAX);
-    let attached = pb::LeaseTimeToLiveRequest { id: request.id, keys: true };
-    let mut keys = leases.lease_time_to_live(attached).await?.into_inner().keys;
-    if !keys.iter_mut().all(|key| caller.state.namespace.leave(key)) {
-        return Err(refusal());
+    check_lease(&caller, request.id).await?;
+    Ok(Response::new(leases(&caller).lease_revoke(request).await?.into_inner()))
+}
+
+/// Forwards renewals, and checks each lease at its first renewal on the stream. A failed check ends the stream.
+pub(super) async fn keep_alive(
+    request: Request<Streaming<pb::LeaseKeepAliveRequest>>,
+) -> Result<Response<impl Stream<Item = Result<pb::LeaseKeepAliveResponse, Status>>>, Status> {
+    let (caller, requests) = open(request);
+    let (fail, failure) = oneshot::channel();
+    let state = (Arc::clone(&caller), requests, BTreeSet::new(), fail);
+    let allowed = unfold(state, |(caller, mut requests, mut checked, fail)| async move {
+        match next_renewal(&caller, &mut requests, &mut checked).await {
+            Ok(renewal) => Some((renewal?, (caller, requests, checked, fail))),
+            Err(status) => {
+                let _ = fail.send(status);
+                None
+            }
+        }
+    });
+    let responses = leases(&caller).lease_keep_alive(allowed).await?.into_inner();
+    // The member ends its stream once the requests have ended, so the failure is known by then.
+    let failure =
+        once(failure).map(|mut failure| failure.try_recv().ok()).filter_map(|it| it.map(Err));
+    Ok(Response::new(responses.chain(failure)))
+}
+
+async fn next_renewal(
+    caller: &Arc<Caller>,
+    requests: &mut Streaming<pb::LeaseKeepAliveRequest>,
+    checked: &mut BTreeSet<i64>,
+) -> Result<Option<pb::LeaseKeepAliveRequest>, Status> {
+    let Some(renewal) = requests.message().await? else { return Ok(None) };
+    if checked.len() == CHECKED_LEASES_MAX {
+        checked.clear();
     }
-    Ok(Response::new(leases.lease_revoke(request).await?.into_inner()))
+    if checked.insert(renewal.id) {
+        check_lease(caller, renewal.id).await?;
+    }
+    Ok(Some(renewal))
 }
 
 /// Lists the alarms, as health checks do, but changes none.
@@ -77,6 +120,10 @@ pub(super) async fn alarm(
 
 fn open<T>(request: Request<T>) -> (Arc<Caller>, T) {
     (Caller::of(request.extensions()), request.into_inner())
+}
+
+fn leases(caller: &Arc<Caller>) -> LeaseClient<Upstream> {
+    LeaseClient::new(Upstream(Arc::clone(caller))).max_decoding_message_size(usize::MAX)
 }
 
 fn elections(caller: &Arc<Caller>) -> ElectionClient<Upstream> {

@@ -11,6 +11,7 @@ pub(super) const RANGE: &str = "/etcdserverpb.KV/Range";
 pub(super) const WATCH: &str = "/etcdserverpb.Watch/Watch";
 pub(super) const TIME_TO_LIVE: &str = "/etcdserverpb.Lease/LeaseTimeToLive";
 pub(super) const REVOKE: &str = "/etcdserverpb.Lease/LeaseRevoke";
+pub(super) const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 pub(super) const ALARM: &str = "/etcdserverpb.Maintenance/Alarm";
 pub(super) const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
 

@@ -15,7 +15,7 @@ use mettle_api::etcdserverpb::watch_server::WatchServer;
 use mettle_core::platform::BoxFuture;
 use mettle_core::transport::{Limit, LimitLayer, is_grpc};
 use tonic::body::Body;
-use tonic::server::{Grpc, UnaryService};
+use tonic::server::Grpc;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
@@ -25,7 +25,7 @@ use tower_service::Service;
 use super::caller::{Caller, Connection};
 use super::forward::Upstream;
 use super::kv::Kv;
-use super::method::{ALARM, Kind, MEMBER_LIST, REVOKE, TIME_TO_LIVE};
+use super::method::{ALARM, KEEP_ALIVE, Kind, MEMBER_LIST, REVOKE, TIME_TO_LIVE};
 use super::stall::guarded;
 use super::state::State;
 use super::watch::Watch;
@@ -49,6 +49,7 @@ pub(super) fn all(state: &Arc<State>) -> Front {
         confined::add_services(services, limit)
             .into_axum_router()
             .route(REVOKE, post(async |call: HttpRequest| unary(call, confined::revoke).await))
+            .route(KEEP_ALIVE, post(keep_alive))
             .route(ALARM, post(async |call: HttpRequest| unary(call, confined::alarm).await))
     };
     let router = services
@@ -113,6 +114,11 @@ async fn forward(call: HttpRequest) -> http::Response<Body> {
     upstream.call(call.map(Body::new)).await.unwrap_or_else(Status::into_http)
 }
 
+async fn keep_alive(call: HttpRequest) -> http::Response<Body> {
+    let handler = tower::service_fn(confined::keep_alive);
+    Grpc::new(ProstCodec::default()).streaming(handler, call).await
+}
+
 async fn time_to_live(
     request: Request<pb::LeaseTimeToLiveRequest>,
 ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
@@ -158,18 +164,5 @@ where
     T: prost::Message + Send + 'static,
     F: Future<Output = Result<Response<T>, Status>>,
 {
-    Grpc::new(ProstCodec::<T, R>::default()).unary(Unary(handler), call).await
-}
-
-struct Unary<H>(H);
-
-impl<R, T, F: Future<Output = Result<Response<T>, Status>>, H: FnMut(Request<R>) -> F>
-    UnaryService<R> for Unary<H>
-{
-    type Response = T;
-    type Future = F;
-
-    fn call(&mut self, request: Request<R>) -> F {
-        self.0(request)
-    }
+    Grpc::new(ProstCodec::<T, R>::default()).unary(tower::service_fn(handler), call).await
 }

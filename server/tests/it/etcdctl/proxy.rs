@@ -156,7 +156,17 @@ fn a_namespace_hides_other_keys(cluster: &Cluster) {
             "a\n1\n"
         );
     }
-    for line in ["compact 2", "lease list"] {
+    let grant = |key| {
+        let granted = cluster.etcdctl(&["lease", "grant", "600"], "");
+        let id = granted.split(' ').nth(1).unwrap().to_owned();
+        cluster.etcdctl(&["put", key, "1", "--lease", &id], "");
+        id
+    };
+    let (own, foreign) = (grant("team/leased"), grant("other/leased"));
+    assert!(proxy.etcdctl(cluster, &format!("lease keep-alive {own} once")).contains("TTL(600)"));
+    let (renew, revoke) =
+        (format!("lease keep-alive {foreign} once"), format!("lease revoke {foreign}"));
+    for line in ["compact 2", "lease list", &renew, &revoke] {
         assert!(proxy.etcdctl(cluster, line).contains("beyond the proxy's --namespace"), "{line}");
     }
 }
