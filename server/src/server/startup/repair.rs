@@ -61,6 +61,8 @@ impl Startup {
     pub(super) fn is_source(&self, reply: &Reply) -> bool {
         let own = &self.contents.data.history;
         let is_listed = reply.from.id.is_some_and(|id| self.is_listed(id));
+        // The initial members include the former peers.
+        let is_current = is_listed && !self.has_lost_its_list();
         let is_forked = reply
             .history()
             .is_some_and(|it| own.is_forked_from(it) || own.lineage.was_forced_from(&it.lineage));
@@ -70,7 +72,7 @@ impl Startup {
             && if self.needs_log() {
                 is_listed || !is_forked
             } else {
-                !is_forked && (is_listed || is_proven)
+                !is_forked && (is_current || is_proven)
             }
     }
 
