@@ -190,7 +190,7 @@ impl Permit<'_> {
         pieces.map(move |piece| {
             let state = node.store().auth();
             owner.update(state.policy());
-            // Nobody looked at the credentials if the download began while authentication was off.
+            // A download that began while authentication was off has not identified its caller yet.
             if owner.lacks_credentials() {
                 let caller = credentials.identify(&node, &state).map_err(Refusal::from)?;
                 let policy = Arc::clone(state.policy());

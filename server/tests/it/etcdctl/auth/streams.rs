@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::locks::{lease, wait_for_queue};
-use super::{Binary, DENIED, Lines, OK, User, b64, enable, send, start};
+use super::{Binary, DENIED, INVALID, Lines, OK, User, b64, enable, send, start};
 
 fn create(key: &str) -> Value {
     json!({ "create_request": { "key": b64(key) } })
@@ -64,4 +64,21 @@ fn a_watcher_ends_with_the_password_of_its_user() {
     assert_eq!(root.put("r"), OK);
     let ended = stream.next().to_string();
     assert!(ended.contains("the password was changed"), "{ended}");
+}
+
+#[test(slow)]
+fn a_download_examines_its_credentials_once_authentication_is_enabled() {
+    let cluster = start(Binary::Mettled, 1, &[]);
+    let client = User { token: "stale".to_owned(), ..User::anonymous(&cluster, 0) };
+    // More than the socket buffers hold, so that the download is still running afterwards.
+    let value = b64(&"v".repeat(1 << 20));
+    for key in 0..24 {
+        client.ok("kv/put", json!({ "key": b64(&key.to_string()), "value": value }));
+    }
+    let mut download = Lines::of(client.begin("maintenance/snapshot", &json!({})));
+    assert!(download.next()["blob"].is_string());
+    enable(&cluster);
+    let end = std::iter::repeat_with(|| download.next()).find(|piece| piece["blob"].is_null());
+    let end = end.unwrap().to_string();
+    assert!(end.contains(INVALID), "{end}");
 }

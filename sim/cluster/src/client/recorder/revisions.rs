@@ -63,15 +63,22 @@ impl RevisionTracker {
         if let Request::Range(range) = request
             && error.message.ends_with("required revision has been compacted")
         {
-            self.reported_compaction =
-                self.reported_compaction.max(range.revision.saturating_add(1));
+            self.on_compacted(range.revision.saturating_add(1));
+        }
+    }
+
+    /// Notes that a client was refused the revisions before `revision`. Skipped revisions are refused in the same way,
+    /// and imply no compaction.
+    fn on_compacted(&mut self, revision: i64) {
+        if revision > self.skipped {
+            self.reported_compaction = self.reported_compaction.max(revision);
         }
     }
 
     /// Updates the revisions and the known deletes from a watch response.
     pub(super) fn on_watch_response(&mut self, response: &WatchResponse) {
         self.revision = self.revision.max(response.header.revision);
-        self.reported_compaction = self.reported_compaction.max(response.compact_revision);
+        self.on_compacted(response.compact_revision);
         let deletions = response.events.iter().filter(|event| event.kind == EventType::Delete);
         self.deletions.extend(deletions.map(|event| event.kv.mod_revision));
     }
@@ -126,12 +133,10 @@ impl Recorder {
         self.state().revisions.compacted
     }
 
-    /// Returns the highest compact revision that a rejected read or a cancelled watch implies, or 0. Skipped revisions
-    /// get the error of a compaction without one, so they imply nothing.
+    /// Returns the highest compact revision that a rejected read or a cancelled watch implies, or 0.
     #[cfg(madsim)]
     pub(crate) fn reported_compaction(&self) -> i64 {
-        let RevisionTracker { reported_compaction, skipped, .. } = self.state().revisions;
-        if reported_compaction > skipped { reported_compaction } else { 0 }
+        self.state().revisions.reported_compaction
     }
 
     /// Records that auto-compaction may have removed the revisions before `revision`.
@@ -153,5 +158,15 @@ mod tests {
         revisions.on_request(&Request::LeaseGrant(LeaseGrantRequest { id: 1, ttl: 5 }));
         revisions.on_request(&Request::LeaseRevoke(LeaseRequest { id: 1 }));
         assert_eq!(revisions.writes, 1);
+    }
+
+    #[test]
+    fn only_a_refusal_above_the_skipped_revisions_implies_a_compaction() {
+        let mut revisions = RevisionTracker { skipped: 1000, ..RevisionTracker::default() };
+        let mut implied = |compact_revision| {
+            revisions.on_watch_response(&WatchResponse { compact_revision, ..Default::default() });
+            revisions.reported_compaction
+        };
+        assert_eq!((implied(1000), implied(1001)), (0, 1001));
     }
 }
