@@ -11,8 +11,8 @@ jobs:
       - uses: actions/checkout@v4
       - run: sudo apt-get update && sudo apt-get install -y redis-server
       - run: pip install --target site -r requirements.txt
-        working-directory: sim/examples/systems
+        working-directory: examples/systems
       - uses: ./.github/actions/sweep
         with:
-          file: sim/examples/systems/redis.toml
+          file: examples/systems/redis.toml
           hours: "0.1"

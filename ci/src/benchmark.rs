@@ -1,4 +1,4 @@
-//! Sweeps the programs of `sim/examples/bugs`: each with its bug, and then its corrected twin.
+//! Sweeps the programs of `examples/bugs`: each with its bug, and then its corrected twin.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::Path;
@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::cargo::{self, target};
 use crate::tools::succeeds;
 
-const DIRECTORY: &str = "sim/examples/bugs";
+const DIRECTORY: &str = "examples/bugs";
 const PROGRAMS: [&str; 4] = ["client", "files", "front", "wal"];
 /// A twin must pass these, which take about a CPU-minute. The search for a bug stops at its first failure.
 const TWIN_SEEDS: &str = "0..120";
@@ -48,7 +48,7 @@ fn build(sources: &Path, programs: &Path) -> bool {
 pub(crate) fn check(root: &Path) -> bool {
     let sources = root.join(DIRECTORY);
     let programs = target(root).join("bugs");
-    let mettle = ["build", "--release", "-p", "mettle", "--bin", "mettle"];
+    let mettle = ["build", "--release", "-p", "mettle-cli"];
     if !build(&sources, &programs) || !cargo::run(root, "mettle", &mettle) {
         return false;
     }

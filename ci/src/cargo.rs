@@ -73,7 +73,7 @@ pub(crate) fn extras(root: &Path) -> bool {
 }
 
 /// The crates whose unit tests also run in the simulated build.
-const SIMULATED: [&str; 16] = [
+const SIMULATED: [&str; 14] = [
     "-p",
     "mettle-world",
     "-p",
@@ -82,8 +82,6 @@ const SIMULATED: [&str; 16] = [
     "mettle-observe",
     "-p",
     "mettle-cluster",
-    "-p",
-    "mettle-harness",
     "-p",
     "mettle-sim",
     "-p",
@@ -160,8 +158,7 @@ pub(crate) const UNOPTIMISED: &[&str] =
 pub(crate) fn example(root: &Path) -> bool {
     let examples =
         [("register", UNOPTIMISED), ("redb", &["--release"]), ("openraft", &["--release"])];
-    examples
-        .map(|(name, profile)| test_example(root, &root.join("sim/examples").join(name), profile))
+    examples.map(|(name, profile)| test_example(root, &root.join("examples").join(name), profile))
         == [true; 3]
 }
 

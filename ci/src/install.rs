@@ -16,7 +16,8 @@ const SIMULATOR_FLAGS: &str = "--cfg madsim --cfg planted";
 const SIMULATOR_PROFILE: &str = "sim";
 
 /// Each package that has a binary, with its `RUSTFLAGS`.
-const PACKAGES: [(&str, Option<&str>); 5] = [
+const PACKAGES: [(&str, Option<&str>); 6] = [
+    ("mettle-cli", None),
     ("mettle", None),
     ("mettle-server", None),
     ("mettle-check", None),

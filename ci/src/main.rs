@@ -89,7 +89,7 @@ enum Action {
     },
     /// Fuzz the input handling of the checker and the server; see docs/testing.md
     Fuzz(fuzz::FuzzArgs),
-    /// Test the crates in `sim/examples`, which use the simulator as a library
+    /// Test the crates in `examples`, which use the simulator as a library
     Example,
     /// Check that the shipped scenarios are deterministic, using `cargo sim same`
     Same,

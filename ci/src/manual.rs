@@ -1,7 +1,7 @@
 //! Runs the console examples of the manual in a shell, and compares their exit codes and output with the page.
 //!
 //! Each page gets one bash session in an empty directory. Commands that begin with `cargo` are left to other tests:
-//! `sim/tests/scenarios` runs those of `cargo sim`, and a unit test parses those of `cargo ci`.
+//! `sim/etcd/tests/scenarios` runs those of `cargo sim`, and a unit test parses those of `cargo ci`.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::fmt::Write as _;

@@ -1,4 +1,4 @@
-//! Installs the servers of `sim/examples/systems`, and runs each example with its safe and its unsafe setting.
+//! Installs the servers of `examples/systems`, and runs each example with its safe and its unsafe setting.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use anstream::eprintln;
 use crate::cargo::{self, target};
 use crate::tools::{self, succeeds};
 
-pub(crate) const DIRECTORY: &str = "sim/examples/systems";
+pub(crate) const DIRECTORY: &str = "examples/systems";
 
 /// Each example, with its unsafe setting and the check which that fails.
 const EXAMPLES: [(&str, &str, &str); 9] = [
@@ -44,7 +44,7 @@ pub(crate) fn check(root: &Path) -> bool {
     let (Some(site), Some(nats), Some(etcd)) = (install(root), nats, tools::etcd_3_5(root)) else {
         return false;
     };
-    if !cargo::run(root, "mettle", &["build", "--release", "-p", "mettle", "--bin", "mettle"]) {
+    if !cargo::run(root, "mettle", &["build", "--release", "-p", "mettle-cli"]) {
         return false;
     }
     let sweep = |name: &str, seeds: &str| {

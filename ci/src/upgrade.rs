@@ -8,7 +8,7 @@ use crate::cargo::{self, cargo};
 use crate::releases::{RELEASES, WITHOUT_AUTH, export};
 use crate::tools::{directory, succeeds};
 
-const REGISTER: &str = "sim/examples/register";
+const REGISTER: &str = "examples/register";
 
 /// The upgrade tests in `server/tests/it`.
 const ROLLING: &str = "etcdctl::upgrade::a_rolling_upgrade_and_a_rollback_under_load_lose_no_write";
@@ -47,7 +47,7 @@ fn released_example_passes(root: &Path, commit: &str) -> bool {
     let (current, copy) = (root.join(REGISTER), directory(root, &format!("example-{commit}")));
     let path = |relative: &str| format!("path = \"{}/{relative}", current.display());
     // The current manifest and lock file select the dependencies that the `example` part has built.
-    let is_copied = export(root, &format!("{commit}:{REGISTER}"), &copy)
+    let is_copied = export(root, &format!("{commit}:sim/{REGISTER}"), &copy)
         && std::fs::copy(current.join("Cargo.lock"), copy.join("Cargo.lock")).is_ok()
         && std::fs::read_to_string(current.join("Cargo.toml"))
             .map(|manifest| manifest.replace("path = \"..", &path("..")))

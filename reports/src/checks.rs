@@ -3,16 +3,11 @@
 //! The checker crate declares the history and availability checks. [`mettle_scenarios::checks`] declares the checks
 //! that run during a simulation.
 
-#[cfg(test)]
-mod page;
-#[cfg(test)]
-mod promises;
-
 use mettle_checker::{GUARANTEES, access, epochs, service};
 use mettle_scenarios::checks::{self, Anomaly};
 
 /// The checks on a run as a whole: name, kind of violation and description.
-const OF_RUN: [(&str, &str, &str); 5] = [
+pub const OF_RUN: [(&str, &str, &str); 5] = [
     ("no_panic", "panic", "No member panics."),
     ("members_stay_up", "crash", "A member exits only if an injected fault explains it."),
     (
@@ -29,7 +24,7 @@ const OF_RUN: [(&str, &str, &str); 5] = [
 ];
 
 /// The history checks for a run with operator actions such as restoring a backup: name and description.
-const OF_EPOCHS: [(&str, &str); 2] = [
+pub const OF_EPOCHS: [(&str, &str); 2] = [
     (
         epochs::DURABLE,
         "Responses are linearizable within an epoch, and a new epoch keeps the writes that its cause must preserve.",
@@ -41,7 +36,7 @@ const OF_EPOCHS: [(&str, &str); 2] = [
 ];
 
 /// The checks for a run of the authentication and lock workload: name and description.
-const OF_ACCESS: [(&str, &str); 5] = [
+pub const OF_ACCESS: [(&str, &str); 5] = [
     (
         access::ALLOWED,
         "An allowed request had its permissions under a policy that was current during the call or, if the member decides alone, that the member could hold.",
@@ -56,7 +51,7 @@ const OF_ACCESS: [(&str, &str); 5] = [
 ];
 
 /// The checks that a run did enough work. If one fails, the verdict is `unknown`.
-const OF_ACTIVITY: [(&str, &str); 2] = [
+pub const OF_ACTIVITY: [(&str, &str); 2] = [
     ("floor", "The run reached the minimum activity of the scenario's `[floor]`."),
     ("examined", "Every check that this kind of run should exercise had at least one case."),
 ];

@@ -10,6 +10,7 @@ mod executable_probes;
 pub mod fault;
 pub mod file;
 pub mod invocation;
+pub mod kinds;
 #[doc(hidden)]
 pub mod names;
 pub mod needs;

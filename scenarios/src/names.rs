@@ -3,7 +3,7 @@
 //! Those names are replaced before the scenario is read: an action by the kind [`ACTION`] with its index, and a role by
 //! one of its nodes. The planner then draws the node of each [`RoleTarget`].
 
-use mettle_kinds::Group;
+use crate::kinds::Group;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 

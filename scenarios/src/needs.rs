@@ -1,7 +1,7 @@
 //! What an action needs from the cluster at the moment it is due. If a need is unmet, the action is skipped with that
 //! reason. No other combination of features, faults and checks is excluded at run time.
 
-pub use mettle_kinds::Need;
+pub use crate::kinds::Need;
 
 use crate::fault::Kind;
 

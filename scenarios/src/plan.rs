@@ -346,7 +346,7 @@ impl PlannedFault {
     }
 
     /// Returns the steps that the plan lists for a declared action, or `None` if the run draws them.
-    pub fn steps(&self) -> Option<Vec<mettle_kinds::Step>> {
+    pub fn steps(&self) -> Option<Vec<crate::kinds::Step>> {
         let Fault::Named(action) = &self.fault else { return None };
         action.steps.clone()
     }

@@ -22,8 +22,8 @@ pub use features::Feature;
 pub use setup::Setup;
 pub use triggers::CRASH_PROBES;
 
-use mettle_kinds::Declaration;
-use mettle_kinds::kubernetes::KUBERNETES;
+use crate::kinds::Declaration;
+use crate::kinds::kubernetes::KUBERNETES;
 
 use fault_rules::{deposes_leader, repeated, rule, with_restart, with_second_kill};
 

@@ -6,4 +6,4 @@ if command -v mettle; then
 fi
 cd "$(dirname "$0")/../../.."
 rustup toolchain install # reads rust-toolchain.toml
-cargo install --locked --path sim/mettle
+cargo install --locked --path sim/mettle/cli

@@ -18,8 +18,9 @@ const NAME: &str = concat!("mettle-", env!("CARGO_PKG_VERSION"), "-x86_64-linux"
 
 /// Each package, with its profile and its programs. They are built one at a time, so that Cargo does not give the
 /// server the features that only a simulator needs.
-const PACKAGES: [(&str, &str, &[&str]); 5] = [
-    ("mettle", "release", &["mettle", "cargo-mettle"]),
+const PACKAGES: [(&str, &str, &[&str]); 6] = [
+    ("mettle-cli", "release", &["mettle"]),
+    ("mettle", "release", &["cargo-mettle"]),
     ("mettle-server", "release", &["mettled"]),
     ("mettle-check", "release", &["mettle-check"]),
     // It mostly waits for real processes, so the profile that is quick to build will do.

@@ -5,8 +5,8 @@ use std::path::Path;
 use super::{Finding, files};
 
 /// Text in backticks that starts with one of these prefixes is treated as a path from the repository root.
-const DIRECTORIES: [&str; 7] =
-    ["server/", "sim/", "checker/", "reports/", "ci/", "docs/", "scenarios/src/"];
+const DIRECTORIES: [&str; 8] =
+    ["server/", "sim/", "checker/", "reports/", "ci/", "docs/", "examples/", "scenarios/src/"];
 
 pub(super) fn check(root: &Path) -> Vec<Finding> {
     let mut findings = Vec::new();

@@ -1,6 +1,7 @@
 //! Project rules that no standard tool checks. Dependency rules are in `deny.toml`.
 
 mod cycles;
+mod layers;
 mod links;
 mod locks;
 mod planted;
@@ -64,6 +65,7 @@ fn all(root: &Path) -> Vec<Finding> {
     let sources = sources(root);
     let mut findings: Vec<Finding> = sources.iter().flat_map(source::check).collect();
     findings.extend(cycles::check(&sources));
+    findings.extend(layers::check(root));
     findings.extend(links::check(root));
     findings.extend(planted::check(&sources));
     findings.extend(locks::check(root, &sources));

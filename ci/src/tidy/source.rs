@@ -12,9 +12,9 @@ const SLOW: &str = "#[ignore = \"slow: `cargo ci all` runs it\"]";
 const OWN_HARNESS: [&str; 5] = [
     "server/tests/it/",
     "checker/cli/tests/",
-    "sim/tests/",
-    "sim/ptrace/tests/",
-    "sim/mettle/tests/traced/",
+    "sim/etcd/tests/",
+    "sim/linux/ptrace/tests/",
+    "sim/mettle/cli/tests/traced/",
 ];
 
 pub(super) fn check(source: &Source) -> Vec<Finding> {

@@ -24,39 +24,21 @@ macro_rules! checks {
 mod api;
 mod clients;
 mod cluster;
+mod declaration;
 mod raft;
 mod storage;
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-pub use mettle_kinds::check::Anomaly;
-use mettle_kinds::check::{Declaration, declared};
+pub use declaration::{Anomaly, Check};
 
 #[allow(clippy::wildcard_imports, reason = "the constants share one namespace")]
 pub use self::{api::*, clients::*, cluster::*, raft::*, storage::*};
 
-/// A check that runs during a simulation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Check {
-    /// The short name, such as `raft.vote_durable`.
-    pub id: &'static str,
-    /// The property that the check verifies.
-    pub meaning: &'static str,
-    /// The kind of violation that the check reports.
-    pub anomaly: Anomaly,
-    /// The string by which the harness refers to the check. [`long_name`] turns it into the long name.
-    pub rule: &'static str,
-}
-
 /// Returns all checks.
 pub fn all() -> impl Iterator<Item = &'static Check> {
-    static LINKED: LazyLock<Vec<Check>> = LazyLock::new(|| {
-        let check =
-            |Declaration { id, meaning, anomaly, rule }| Check { id, meaning, anomaly, rule };
-        declared().into_iter().map(check).collect()
-    });
+    static LINKED: LazyLock<Vec<Check>> = LazyLock::new(declaration::linked);
     [raft::ALL, storage::ALL, api::ALL, clients::ALL, cluster::ALL, &LINKED].into_iter().flatten()
 }
 

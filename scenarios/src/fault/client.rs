@@ -2,7 +2,7 @@
 //!
 //! They affect the clients that are connected to the target members.
 
-use mettle_kinds::{released, window};
+use crate::kinds::{shipped, window};
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -40,9 +40,9 @@ pub(super) static FAMILY: Family = Family {
         &ABANDON,
         &RECONNECT_ELSEWHERE,
         &OVERLOAD,
-        &Kind::of(&released::WRITE_BURST),
+        &Kind::of(&shipped::WRITE_BURST),
         &Kind::of(&window::HOLD_WINDOW),
-        &Kind::of(&mettle_kinds::kubernetes::KUBERNETES),
+        &Kind::of(&crate::kinds::kubernetes::KUBERNETES),
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Client),
 };

@@ -1,6 +1,6 @@
 //! Special partition patterns: bridge, ring, flapping, swizzle, and isolation from clients.
 
-use mettle_kinds::ANY_RUNNING;
+use crate::kinds::ANY_RUNNING;
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;

@@ -1,6 +1,6 @@
 //! The faults and probes that exist only for a server that runs as an executable (`--server`).
 
-use mettle_kinds::released::{FREEZE_THREAD, SUSPEND_UNEVENLY, SWAP_SERVER};
+use crate::kinds::shipped::{FREEZE_THREAD, SUSPEND_UNEVENLY, SWAP_SERVER};
 
 pub use crate::executable_probes::{FUNCTION, KERNEL_PROBES, is_probe};
 

@@ -2,7 +2,7 @@
 //!
 //! A running member is killed first. It restarts on the modified disk after the fault's duration.
 
-use mettle_kinds::{ANY_RUNNING, Need};
+use crate::kinds::{ANY_RUNNING, Need};
 use serde::{Deserialize, Serialize};
 
 use super::disk::FileClass;

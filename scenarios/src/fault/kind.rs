@@ -1,7 +1,7 @@
 //! The static description of a fault kind: its name, valid targets, parameters, default duration and impact.
 
-use mettle_kinds::{ANY_RUNNING, Declaration, Need, Requirement};
-pub use mettle_kinds::{ProcessState, Targets};
+use crate::kinds::{ANY_RUNNING, Declaration, Need, Requirement};
+pub use crate::kinds::{ProcessState, Targets};
 
 use super::{Fault, FaultImpact, Group, NamedAction};
 use crate::error::LoadError;

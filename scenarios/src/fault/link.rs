@@ -2,7 +2,7 @@
 //!
 //! If the target is a group of members, the fault affects all their links in both directions.
 
-use mettle_kinds::{ANY_RUNNING, Requirement};
+use crate::kinds::{ANY_RUNNING, Requirement};
 use serde::{Deserialize, Serialize};
 
 use super::Fault;

@@ -3,7 +3,7 @@
 //! `members` is the number of machines, and the cluster may use only some of them. The actions run one at a time,
 //! beside all other faults. Some, such as a restore, may lose writes and so start a new epoch.
 
-use mettle_kinds::{ANY_RUNNING, Need, Requirement, UNDOCUMENTED, released};
+use crate::kinds::{ANY_RUNNING, Need, Requirement, UNDOCUMENTED, shipped};
 use serde::{Deserialize, Serialize};
 
 use super::kind::{Family, Kind, Lasts, ProcessState, Targets};
@@ -98,7 +98,7 @@ pub(super) static FAMILY: Family = Family {
         &SAVE_BACKUP,
         &RESTORE_BACKUP,
         &FORCE_NEW_CLUSTER,
-        &Kind::of(&released::RECOVERY_DRILL),
+        &Kind::of(&shipped::RECOVERY_DRILL),
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Maintenance),
 };

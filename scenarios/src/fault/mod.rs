@@ -29,6 +29,8 @@ mod start;
 mod state;
 mod target;
 
+pub use crate::kinds::shipped::is_switch;
+pub use crate::kinds::{FaultImpact, Group, UnknownGroup};
 pub use client::ClientFault;
 pub use clock::{ClockFault, Way};
 pub use cut::CutFault;
@@ -37,8 +39,6 @@ pub use image::ImageFault;
 pub use kind::{Family, Kind, ProcessState, Targets};
 pub use link::{Between, LinkFault};
 pub use maintenance::{ClusterFlags, Maintenance};
-pub use mettle_kinds::released::is_switch;
-pub use mettle_kinds::{FaultImpact, Group, UnknownGroup};
 pub use named_action::NamedAction;
 pub use network::{NetworkFault, Reset};
 pub use operator::OperatorAction;
@@ -207,7 +207,7 @@ pub fn all() -> impl Iterator<Item = (&'static Family, &'static Kind)> {
 fn added_kinds() -> Vec<(usize, Kind)> {
     let listed = || FAMILIES.into_iter().flat_map(|family| family.kinds.iter().copied());
     let mut added: Vec<(usize, Kind)> = Vec::new();
-    for &declaration in mettle_kinds::declared() {
+    for &declaration in crate::kinds::declared() {
         let (name, kind) = (declaration.name, Kind::of(declaration));
         if listed().any(|it| it.declaration == Some(declaration)) {
             continue;

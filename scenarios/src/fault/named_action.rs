@@ -1,6 +1,6 @@
 //! An action that has a declaration instead of a variant: reads its parameters, draws them, and converts them to JSON.
 
-use mettle_kinds::{Declaration, Domain, Parameter, STEPS_KEY, STEPS_MAX, Step};
+use crate::kinds::{Declaration, Domain, Parameter, STEPS_KEY, STEPS_MAX, Step};
 use serde::de::{Deserialize as _, Error as _};
 use serde_json::{Error, Map, Value as Json};
 

@@ -1,6 +1,6 @@
 //! Network faults: partitions, isolation, slow links and connection resets.
 
-use mettle_kinds::ANY_RUNNING;
+use crate::kinds::ANY_RUNNING;
 use serde::{Deserialize, Serialize};
 
 use super::Fault;

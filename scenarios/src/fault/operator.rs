@@ -1,7 +1,7 @@
 //! Routine operator actions on a running cluster. Each is a valid operation, and other faults affect it like any other
 //! call.
 
-use mettle_kinds::{ANY_RUNNING, Need, Requirement, released};
+use crate::kinds::{ANY_RUNNING, Need, Requirement, shipped};
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -52,9 +52,9 @@ pub(super) static FAMILY: Family = Family {
         &RETIRE_MEMBER,
         &MOVE_MEMBER,
         &DOWNGRADE,
-        &Kind::of(&released::ROLLING_RESTART),
-        &Kind::of(&released::REQUEST_BURST),
-        &Kind::of(&released::SWAP_SERVER),
+        &Kind::of(&shipped::ROLLING_RESTART),
+        &Kind::of(&shipped::REQUEST_BURST),
+        &Kind::of(&shipped::SWAP_SERVER),
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Operator),
 };

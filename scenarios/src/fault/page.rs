@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use mettle_kinds::window::WINDOWS;
+use crate::kinds::window::WINDOWS;
 
 use super::{Group, Kind, MemberState, Trigger, all};
 

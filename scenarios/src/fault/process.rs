@@ -2,8 +2,8 @@
 
 mod internal;
 
+use crate::kinds::{ANY_RUNNING, Requirement, shipped};
 pub use internal::{StatePart, Task};
-use mettle_kinds::{ANY_RUNNING, Requirement, released};
 use serde::{Deserialize, Serialize};
 
 use super::FaultImpact;
@@ -136,8 +136,8 @@ pub(super) static FAMILY: Family = Family {
         &CRASH_POINT,
         &internal::STALL_TASK,
         &internal::ALTER_STATE,
-        &Kind::of(&released::FREEZE_THREAD),
-        &Kind::of(&released::SUSPEND_UNEVENLY),
+        &Kind::of(&shipped::FREEZE_THREAD),
+        &Kind::of(&shipped::SUSPEND_UNEVENLY),
     ],
     parse: |json| serde_json::from_value(json).map(Fault::Process),
 };

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use mettle_kinds::Group;
+use crate::kinds::Group;
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadError;

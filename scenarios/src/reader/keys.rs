@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use mettle_kinds::{Declaration, STEPS_KEY, STEPS_MAX, Step};
+use crate::kinds::{Declaration, STEPS_KEY, STEPS_MAX, Step};
 
 use super::{Form, KeySpec, Section};
 use crate::error::LoadError;

@@ -3,7 +3,7 @@
 //! Consecutive seeds walk through all pairs of a trigger and a kind of fault, and repeat none until all were tried. A
 //! sweep thus aims at the pairs that it has not seen, while each plan still depends on its seed alone.
 
-use mettle_kinds::ProcessState;
+use crate::kinds::ProcessState;
 
 use super::fault_rules::{rule, with_restart};
 use super::{Swarm, draw, maintenance};

@@ -1,6 +1,6 @@
 //! Draws the target, schedule and parameters of a swarm fault, and its repeats and follow-up steps.
 
-use mettle_kinds::window::HOLD_WINDOW;
+use crate::kinds::window::HOLD_WINDOW;
 
 use crate::fault::{
     Between, ClientFault, Fault, FaultRule, Group, Kind, Link, LinkFault, ProcessFault, Target,

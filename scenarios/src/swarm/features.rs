@@ -1,6 +1,6 @@
 //! The features that a swarm adds to a share of its runs, and the faults of client processes.
 
-use mettle_kinds::kubernetes::KUBERNETES;
+use crate::kinds::kubernetes::KUBERNETES;
 
 use super::fault_rules::{repeated, rule};
 use super::{LONGEST_REPEATED, Swarm, draw};

@@ -1,6 +1,6 @@
 //! Maintenance actions in a swarm: the initial cluster size, and the steps that typically follow each action.
 
-use mettle_kinds::released::{HOLD_THREADS, RAFT_CORE, RECOVERY_DRILL, shapes_the_end};
+use crate::kinds::shipped::{HOLD_THREADS, RAFT_CORE, RECOVERY_DRILL, shapes_the_end};
 
 use super::fault_rules::rule;
 use super::{Feature, Swarm, draw};

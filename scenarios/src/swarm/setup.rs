@@ -1,6 +1,6 @@
 //! The settings of a run that decide which faults can have an effect, and how long each takes to have it.
 
-use mettle_kinds::Need;
+use crate::kinds::Need;
 
 use crate::fault::{Fault, FaultRule, Maintenance};
 use crate::settings::{ClusterSettings, LimitSettings, Traffic};

@@ -1,7 +1,7 @@
 //! Draws the faults that hold a window of the server open while a conflicting request completes.
 
-use mettle_kinds::window::{CONFLICT, HOLD_WINDOW, LEASE_SCAN_NS, WINDOW, WINDOWS};
-use mettle_kinds::{Domain, Parameter};
+use crate::kinds::window::{CONFLICT, HOLD_WINDOW, LEASE_SCAN_NS, WINDOW, WINDOWS};
+use crate::kinds::{Domain, Parameter};
 
 use super::fault_rules::rule;
 use super::{Feature, Setup, Swarm, draw};

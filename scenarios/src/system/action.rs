@@ -1,6 +1,6 @@
 //! The tables `[[action]]` of a system file.
 
-use mettle_kinds::Group;
+use crate::kinds::Group;
 
 use super::{Context, Program, Role, limit, role_under, share_machine};
 use crate::error::LoadError;

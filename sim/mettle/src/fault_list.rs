@@ -1,7 +1,7 @@
 //! A list of faults, as a test, a system file or `--faults` gives it.
 
-use mettle_kinds::Declaration;
 use mettle_scenarios::fault::{self, Kind};
+use mettle_scenarios::kinds::Declaration;
 use mettle_scenarios::nearest;
 
 /// The families of faults that need nothing from the system, and their kinds that do.

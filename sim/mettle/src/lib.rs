@@ -108,6 +108,6 @@ pub use role::Role;
 pub use rules::FileSystem;
 pub use script::Context;
 pub use sim::{Cluster, Sim};
-pub use tools::{Failure, Problem, Summary};
 #[doc(hidden)]
-pub use tools::{cargo_mettle, mettle_command};
+pub use tools::{CommandExtras, cargo_mettle, mettle_command};
+pub use tools::{Failure, Problem, Summary};

@@ -1,8 +1,10 @@
 //! The actions in a plan. All have one kind of fault, whose parameter is the index of the action in its test.
 
-use mettle_kinds::{ANY_RUNNING, Declaration, Declared, Family, Parameter, Targets, submit};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{self, Fault, Group, Target};
+use mettle_scenarios::kinds::{
+    ANY_RUNNING, Declaration, Declared, Family, Parameter, Targets, submit,
+};
 use mettle_scenarios::names::ACTION;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::system::Place;

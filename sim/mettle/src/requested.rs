@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use mettle_kinds::ProcessState;
 use mettle_plans::planner::{rule_of, step_of};
 use mettle_scenarios::Plan;
+use mettle_scenarios::kinds::ProcessState;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::Floor;
 use mettle_world::member::Member;

@@ -8,9 +8,9 @@ excuses! {
 
     /// Such an action has left no quorum unchanged, and no quorum has served since.
     BETWEEN_EPOCHS: "between_epochs", Any, During, ["response of another history"],
-    test "sim/observe/src/rules/tests.rs" between_epochs_a_member_is_compared_only_with_its_own_disk;
+    test "sim/etcd/observe/src/rules/tests.rs" between_epochs_a_member_is_compared_only_with_its_own_disk;
 
     /// An outsider that may have the cluster's id has led, or an epoch has begun beside one. It may stop the quorum.
     COMPETING_CLUSTER: "competing_cluster", Any, During, ["service."],
-    test "sim/observe/src/rules/tests.rs" only_an_outsider_with_the_cluster_id_is_a_competing_cluster;
+    test "sim/etcd/observe/src/rules/tests.rs" only_an_outsider_with_the_cluster_id_is_a_competing_cluster;
 }

@@ -52,21 +52,21 @@ const DAMAGE: [&str; 33] = [
 excuses! {
     /// This process found its disk full, and its fatal message says so.
     EXIT_NO_SPACE: "exit_no_space", Own, During, NO_SPACE,
-    test "sim/faults/src/exits/disk_error.rs" a_disk_error_explains_only_a_message_that_reports_it;
+    test "sim/plans/src/exits/disk_error.rs" a_disk_error_explains_only_a_message_that_reports_it;
 
     /// This process received EIO, and its fatal message says so.
     EXIT_EIO: "exit_eio", Own, During, ["input/output error", " EIO", "{error,eio}"],
-    test "sim/faults/src/exits/disk_error.rs" a_disk_error_explains_only_a_message_that_reports_it;
+    test "sim/plans/src/exits/disk_error.rs" a_disk_error_explains_only_a_message_that_reports_it;
 
     /// This process received EIO or ENOSPC, and its fatal message or its typed error reports a failed disk operation,
     /// without naming another error.
     EXIT_DISK_ERROR: "exit_disk_error", Own, During, ["I/O error", "short write"],
-    test "sim/faults/src/exits/disk_error.rs" a_disk_error_explains_only_a_message_that_reports_it;
+    test "sim/plans/src/exits/disk_error.rs" a_disk_error_explains_only_a_message_that_reports_it;
 
     /// A disk fault has made this program's `open` fail, and its fatal message reports the use of the descriptor that it
     /// did not get.
     EXIT_FAILED_OPEN: "exit_failed_open", Own, During, ["bad file descriptor", "EBADF"],
-    test "sim/mettle/tests/traced/system_files.rs" a_failed_open_explains_only_a_bad_descriptor;
+    test "sim/mettle/cli/tests/traced/system_files.rs" a_failed_open_explains_only_a_bad_descriptor;
 
     /// A fault has corrupted, replaced or deleted the node's files, they are not repaired yet, and its fatal message or
     /// its typed error reports damaged or lost data.
@@ -76,12 +76,12 @@ excuses! {
     /// The member's files were replaced by an older copy, and it exits because a peer remembers more. This excuses one
     /// exit, even after the member has served, since that peer may connect late.
     EXIT_OLD_COPY: "exit_old_copy", Own, During, ["members_stay_up"],
-    test "sim/harness/src/targets/member_tests.rs" an_old_copy_explains_one_rejection_and_no_other_exit;
+    test "sim/etcd/src/targets/member_tests.rs" an_old_copy_explains_one_rejection_and_no_other_exit;
 
     /// The operator has removed or misconfigured the member, replaced its files, or split the cluster's history, and
     /// the member exits with the refusal that the manual gives for that. Only replaced files explain missing data, and only copied or damaged ones other ids.
     EXIT_REFUSED: "exit_refused", Own, During, ["members_stay_up"],
-    test "sim/cluster/src/members/exit_cause.rs" the_operator_explains_no_failure_of_the_member_itself;
+    test "sim/etcd/cluster/src/members/exit_cause.rs" the_operator_explains_no_failure_of_the_member_itself;
 
     /// A fault delayed this process's graceful stop, and its fatal message reports the timeout.
     EXIT_STOP_TIMEOUT: "exit_stop_timeout", Own, During, ["timed out", "timeout", "deadline"],

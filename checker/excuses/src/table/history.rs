@@ -13,12 +13,12 @@ excuses! {
     /// counts as of unknown outcome.
     STALE_RENEWAL: "stale_renewal", Any, During, ["renewal in a term that had ended"],
     releases [Release(3, 0, 0)..Release::UNFIXED],
-    test "sim/cluster/src/target/executable/stale_renewals.rs" only_a_renewal_after_a_higher_term_of_its_epoch_is_unknown;
+    test "sim/etcd/cluster/src/target/executable/stale_renewals.rs" only_a_renewal_after_a_higher_term_of_its_epoch_is_unknown;
 
     /// etcd ends a denied `Observe` stream with OK, so only a message proves that the stream was allowed.
     SILENT_DENIAL: "silent_denial", Any, During, ["Observe stream without a message"],
     releases [Release(3, 0, 0)..Release::UNFIXED],
-    test "sim/cluster/src/excuse/tests.rs" a_deviation_needs_a_release_that_has_it;
+    test "sim/etcd/cluster/src/excuse/tests.rs" a_deviation_needs_a_release_that_has_it;
 
     /// etcd's quota counts only the top level of a transaction, so NOSPACE does not refuse a put in a nested one
     /// ([etcd #22139](https://github.com/etcd-io/etcd/pull/22139)).
@@ -28,22 +28,22 @@ excuses! {
         Release(3, 6, 0)..Release(3, 6, 14),
         Release(3, 7, 0)..Release(3, 7, 1),
     ],
-    test "sim/cluster/src/admin_model/tests.rs" only_a_nested_put_may_pass_nospace;
+    test "sim/etcd/cluster/src/admin_model/tests.rs" only_a_nested_put_may_pass_nospace;
 
     /// etcd waits for the log index in a token from a history that a restore has discarded, instead of rejecting it. The
     /// clients log in again.
     STALE_TOKEN: "stale_token", Any, During, ["token of a lost history"],
     releases [Release(3, 0, 0)..Release::UNFIXED],
-    test "sim/cluster/src/excuse/tests.rs" a_deviation_needs_a_release_that_has_it;
+    test "sim/etcd/cluster/src/excuse/tests.rs" a_deviation_needs_a_release_that_has_it;
 
     /// etcd does not sync the names of its first files. With `--strict-posix`, the simulator does that once.
     UNSYNCED_FIRST_FILES: "unsynced_first_files", Own, During, ["names of the first files"],
     releases [Release(3, 0, 0)..Release::UNFIXED],
-    test "sim/cluster/src/excuse/tests.rs" only_etcd_may_leave_its_first_files_unsynced;
+    test "sim/etcd/cluster/src/excuse/tests.rs" only_etcd_may_leave_its_first_files_unsynced;
 
     /// A `RangeStream` of the current revision, which a compaction may overtake. The client repeats it with `Range`.
     OVERTAKEN_STREAM: "overtaken_stream", Any, During, ["required revision has been compacted"],
-    test "sim/cluster/src/excuse/tests.rs" only_a_stream_of_the_current_revision_may_be_overtaken;
+    test "sim/etcd/cluster/src/excuse/tests.rs" only_a_stream_of_the_current_revision_may_be_overtaken;
 
     /// A disk was full, or a NOSPACE alarm was raised, and not every member has accepted a put since that ended.
     NO_SPACE: "no_space", Any, During, ["database space exceeded"],

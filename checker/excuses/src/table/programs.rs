@@ -30,7 +30,7 @@ excuses! {
     /// Threads were [held](../any-system.md#held-threads). A time limit does not count the time for which any was, and
     /// no more than that.
     HELD_THREAD: "held_thread", Any, During, ["no_error", "no_hang"],
-    test "sim/mettle/tests/traced/holds.rs" a_hold_excuses_only_its_own_delay;
+    test "sim/mettle/cli/tests/traced/holds.rs" a_hold_excuses_only_its_own_delay;
 
     /// Another fault delays the node's graceful stop, or hinders a peer or a client to which it may hand over.
     DELAYED_STOP: "delayed_stop", Own, During, ["no_hang"],

@@ -1,6 +1,6 @@
 //! The faults that act inside a process: a stalled task, and a state that is altered beneath its checksums.
 
-use mettle_kinds::{ANY_RUNNING, Need, Requirement};
+use crate::kinds::{ANY_RUNNING, Need, Requirement};
 use serde::{Deserialize, Serialize};
 
 use super::ProcessFault;

@@ -6,11 +6,11 @@
 mod shown;
 
 use mettle_kernel::holds::{Held, Hold, Point};
-use mettle_kinds::released::HOLD_THREADS;
-use mettle_kinds::{Declaration, Declared, Family, Parameter, submit};
 use mettle_plans::shrink::FaultActivation;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Group, Target};
+use mettle_scenarios::kinds::shipped::HOLD_THREADS;
+use mettle_scenarios::kinds::{Declaration, Declared, Family, Parameter, submit};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::LONGEST_NS;
 use mettle_world::member::Member;

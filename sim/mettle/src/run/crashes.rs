@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use mettle_faults::{Power, crash_point, interrupt, power_loss};
 use mettle_plans::inject::loss::Loss;
 use mettle_plans::inject::process::{self, Processes as _, end_ns};
 use mettle_plans::inject::start::Events as _;
+use mettle_plans::inject::{Power, crash_point, interrupt, power_loss};
 use mettle_plans::inject::{Run as _, image};
 use mettle_plans::target::ResolvedTarget;
 use mettle_scenarios::fault::{Crash, Group, ImageFault, ProcessFault, Target, Trigger};

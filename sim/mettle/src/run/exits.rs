@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use mettle_excuses::Failure;
 use mettle_excuses::table::{EXIT_BUGGIFY, EXIT_DAMAGE, EXIT_FAILED_OPEN, EXIT_NO_SPACE};
-use mettle_faults::exits::{DiskError, Ending, FatalMessage, Output, reported_disk_error};
 use mettle_libc::{Event, Exit, ExitStatus};
+use mettle_plans::exits::{DiskError, Ending, FatalMessage, Output, reported_disk_error};
 use mettle_plans::impairment::Impairment::{Inconsistent, NoSpace, ReadDamage, Wiped};
 use mettle_reports::fatal_message;
 use mettle_reports::timeline::Stop;

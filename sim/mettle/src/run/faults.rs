@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use mettle_faults::Scheduler;
+use mettle_plans::inject::Scheduler;
 use mettle_plans::inject::{self, Run as _, clock, cut, disk, link, network, start};
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_reports::timeline::FaultSpan;
@@ -69,7 +69,7 @@ impl Scheduler for Run {
 
 impl Run {
     pub(super) async fn fault(self, planned: PlannedFault) {
-        mettle_faults::schedule(&self, planned).await;
+        mettle_plans::inject::schedule(&self, planned).await;
     }
 
     /// Returns `None` if no member matches the target, or the fault budget forbids the damage.

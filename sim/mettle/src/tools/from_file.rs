@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::panic::Location;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use mettle_scenarios::file::read_text;
-use mettle_scenarios::system::{self as file, Meanings, Place, Program, SystemFile};
+use mettle_scenarios::system::{self as file, Meanings, OpenImage, Place, Program, SystemFile};
 use mettle_world::host::Host;
 
 use super::Test;
@@ -23,6 +23,8 @@ use crate::system_file::command;
 use crate::workload::{NO_MODEL, Opaque, Workload, workload};
 use crate::{Action, FileSystem, Role};
 
+pub(super) static OPEN_IMAGE: OnceLock<OpenImage> = OnceLock::new();
+
 /// Reads a system file. `settings` replace the values of its variables.
 pub(super) fn load(
     path: &Path,
@@ -31,7 +33,8 @@ pub(super) fn load(
 ) -> Result<Test, String> {
     let text =
         read_text(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    let file = SystemFile::parse_with_images(path, &text, &settings, mettle_images::open, meanings)
+    let open_image = *OPEN_IMAGE.get().expect("only the command reads system files");
+    let file = SystemFile::parse_with_images(path, &text, &settings, open_image, meanings)
         .map_err(|error| error.to_string())?;
     let (model, promises) = match &file.clients {
         None => (&NO_MODEL as _, Promised::default()),

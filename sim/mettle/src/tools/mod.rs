@@ -65,7 +65,7 @@ use crate::system::System;
 pub use command::cargo_mettle;
 pub use failure::{Failure, Problem};
 use runner::Runner;
-pub use standalone::mettle_command;
+pub use standalone::{CommandExtras, mettle_command};
 pub use summary::Summary;
 
 /// A simulation test, as its builder has described it.

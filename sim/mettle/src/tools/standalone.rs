@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use mettle_reports::program::{self, Program};
 use mettle_reports::verdict::Status;
-use mettle_scenarios::system::Meanings;
+use mettle_scenarios::system::{Meanings, OpenImage};
 
 use super::arguments::{Arguments, standalone_grammar};
 use super::command::{self, explain, finish};
@@ -17,9 +17,22 @@ use crate::job::CHILD;
 use crate::report::{TOOL, commands, write_program};
 use crate::rules::Rules;
 
+/// What only the command needs. Its package supplies these, so that a Rust test does not compile them.
+#[doc(hidden)]
+pub struct CommandExtras {
+    /// Unpacks a container image.
+    pub open_image: OpenImage,
+    /// Runs `mettle init`.
+    pub init: Init,
+}
+
+/// Takes a Compose file, a model and a language, and returns the text to print.
+type Init = fn(Option<PathBuf>, Option<String>, Option<String>) -> Result<String, String>;
+
 /// The main function of `mettle`. Returns its exit code.
 #[doc(hidden)]
-pub fn mettle_command() -> u8 {
+pub fn mettle_command(extras: CommandExtras) -> u8 {
+    from_file::OPEN_IMAGE.get_or_init(|| extras.open_image);
     TOOL.get_or_init(|| "mettle");
     let words: Vec<OsString> = std::env::args_os().skip(1).collect();
     if let (Some(arguments), Some(file)) = (program::arguments(), words.first()) {
@@ -31,16 +44,9 @@ pub fn mettle_command() -> u8 {
     };
     match &*arguments.verb {
         "init" => {
-            let request = mettle_init::Request {
-                compose: arguments.get("COMPOSE"),
-                model: arguments.get("model"),
-                language: arguments.get("language"),
-            };
-            return finish(
-                mettle_init::init(&request)
-                    .map(|text| (text, Status::Pass))
-                    .map_err(Problem::Error),
-            );
+            let (model, language) = (arguments.get("model"), arguments.get("language"));
+            let text = (extras.init)(arguments.get("COMPOSE"), model, language);
+            return finish(text.map(|text| (text, Status::Pass)).map_err(Problem::Error));
         }
         "run" => {
             let seed = arguments.get("seed");

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use mettle_checker::display::count;
-use mettle_kinds::ProcessState;
 use mettle_libc::DATA_DIR;
 use mettle_probes::hook::{Kind, Site, sites};
 use mettle_reports::sweep::KnownRuns;
 use mettle_reports::verdict::{LEADER_CHANGES, NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::fault;
+use mettle_scenarios::kinds::ProcessState;
 use mettle_sweep::driver::Objection;
 use mettle_sweep::known;
 use mettle_workloads::Tolerated;

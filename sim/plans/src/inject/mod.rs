@@ -9,11 +9,14 @@ pub mod config;
 pub mod cut;
 pub mod disk;
 pub mod image;
+mod interrupt;
 pub mod link;
 pub mod links;
 pub mod loss;
 pub mod network;
+mod power;
 pub mod process;
+mod scheduler;
 pub mod start;
 pub mod waiters;
 
@@ -25,6 +28,9 @@ use crate::member::Member;
 use crate::net::{LinkFault, NetEffect, NetHandle, Reset};
 use crate::stream::{FaultId, Streams};
 use crate::target::ResolvedTarget;
+pub use interrupt::interrupt;
+pub use power::{Power, crash_point, power_loss};
+pub use scheduler::{Scheduler, schedule};
 
 /// A run in progress, as a fault sees it.
 pub trait Run {

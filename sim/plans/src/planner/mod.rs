@@ -15,10 +15,10 @@ mod topology;
 
 use std::collections::BTreeMap;
 
-use mettle_kinds::released::is_switch;
 use mettle_scenarios::Scenario;
 use mettle_scenarios::directed::Selection;
 use mettle_scenarios::fault::{Fault, FaultRule, Group, ImageFault, Maintenance, Start, Target};
+use mettle_scenarios::kinds::shipped::is_switch;
 use mettle_scenarios::plan::{self, Plan, PlannedFault};
 use mettle_scenarios::planted::Plant;
 use mettle_scenarios::settings::{

@@ -1,8 +1,8 @@
 //! Ends the traffic of a swarm's run with a period without faults, so that the availability checks have cases.
 
-use mettle_kinds::released::EARLY_END;
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Fault, ProcessFault};
+use mettle_scenarios::kinds::shipped::EARLY_END;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::MILLISECOND;
 

@@ -6,8 +6,8 @@
 //! Most faults are irrelevant, so they are removed in groups. A group is bisected only if removing it lets some
 //! continuation avoid the failure. The faults that remain may only shift the timing, which [`timing`] tests.
 
-use mettle_kinds::released::shapes_the_end;
 use mettle_scenarios::Plan;
+use mettle_scenarios::kinds::shipped::shapes_the_end;
 
 use super::{AnalyzedFault, Continuations, Sample, all_fail, timing};
 use crate::shrink::{FaultActivation, without};

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use mettle_kinds::released::shapes_the_end;
 use mettle_scenarios::Plan;
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::fault::{Group, Link, Target, Trigger};
+use mettle_scenarios::kinds::shipped::shapes_the_end;
 use mettle_scenarios::plan::PlannedFault;
 
 use super::super::FaultActivation;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use mettle_kinds::released::{EPILOGUE, EPILOGUE_ID, RECOVERY_DRILL};
-use mettle_kinds::{Declaration, STEPS_KEY};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Fault, Group, Target};
+use mettle_scenarios::kinds::shipped::{EPILOGUE, EPILOGUE_ID, RECOVERY_DRILL};
+use mettle_scenarios::kinds::{Declaration, STEPS_KEY};
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::tape::Step;
 use serde_json::json;
