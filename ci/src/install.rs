@@ -12,7 +12,7 @@ use crate::cargo::{cargo, target};
 use crate::tools::run;
 
 /// The `RUSTFLAGS` and the profile in the simulator's install command. Packaged crates lack the workspace's profiles.
-const SIMULATOR_FLAGS: &str = "--cfg madsim --cfg planted";
+const SIMULATOR_FLAGS: &str = "--cfg madsim";
 const SIMULATOR_PROFILE: &str = "sim";
 
 /// Each package that has a binary, with its `RUSTFLAGS`.

@@ -5,11 +5,11 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 
-#[cfg(planted)]
+#[cfg(madsim)]
 use mettle_platform::hook::mutation;
 
 /// In a unit test a mutant always acts. Reports go to stderr, past the test harness's capture.
-#[cfg(not(planted))]
+#[cfg(not(madsim))]
 fn mutation(report: Option<&'static str>) -> bool {
     if let Some(report) = report.filter(|_| CHOSEN.is_none()) {
         let _ = std::io::Write::write_all(&mut std::io::stderr(), format!("\n{report}\n").as_bytes());

@@ -9,11 +9,11 @@
 /// Returns whether a planted bug is enabled. Always `false` outside the simulator.
 macro_rules! planted {
     ($bug:literal) => {{
-        #[cfg(planted)]
+        #[cfg(madsim)]
         {
             mettle_platform::hook::planted($bug)
         }
-        #[cfg(not(planted))]
+        #[cfg(not(madsim))]
         {
             false
         }

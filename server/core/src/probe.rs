@@ -269,12 +269,12 @@ pub const fn contains(text: &str, part: &str) -> bool {
 }
 
 /// A marker string embedded in every binary built with planted bugs. A test checks that `mettled` does not have it.
-#[cfg(planted)]
+#[cfg(madsim)]
 #[used]
 static PLANTED_MARK: &str = "mettle: planted bugs are compiled in";
 
 /// The planted bugs as a Markdown table. `mettle_scenarios::planted::Bug::all()` provides them as values.
-#[cfg(planted)]
+#[cfg(madsim)]
 pub const PLANTED: &str = include_str!("probe/planted.txt");
 
 /// Reports that a rare path was reached: `probe!("wal torn tail cut")`.
@@ -295,11 +295,11 @@ macro_rules! probe {
 #[macro_export]
 macro_rules! planted {
     ($($bug:literal),+) => {{
-        #[cfg(planted)]
+        #[cfg(madsim)]
         {
             $($crate::probe::planted($bug))||+
         }
-        #[cfg(not(planted))]
+        #[cfg(not(madsim))]
         {
             false
         }

@@ -23,6 +23,6 @@ pub mod shrink;
 pub mod target;
 pub mod why;
 
-#[cfg(planted)]
+#[cfg(madsim)]
 use mettle_world::sabotage;
 use mettle_world::{clock, disk, host, member, net, stream};

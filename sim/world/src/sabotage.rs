@@ -1,7 +1,7 @@
 //! Sabotages: deliberate bugs in the simulator itself, which prove that its tests would detect them.
 //!
 //! A sabotage is a one-line check in the mechanism that it breaks: `sabotaged!("no sector is torn")`. It exists only
-//! in builds with `cfg(planted)`, and is disabled unless the environment variable [`VARIABLE`] names it.
+//! in builds with `cfg(madsim)`, and is disabled unless the environment variable [`VARIABLE`] names it.
 
 use std::sync::OnceLock;
 
@@ -22,14 +22,14 @@ pub const NAMES: &[&str] = &[
     "a sync takes effect at once",
 ];
 
-/// Evaluates to whether the named deliberate simulator bug is enabled. Always `false` without `cfg(planted)`.
+/// Evaluates to whether the named deliberate simulator bug is enabled. Always `false` without `cfg(madsim)`.
 ///
 /// The name must be in `crate::sabotage::NAMES` of the calling crate.
 #[macro_export]
 #[allow(clippy::crate_in_macro_def, reason = "each crate has its own list of names")]
 macro_rules! sabotaged {
     ($name:literal) => {{
-        #[cfg(planted)]
+        #[cfg(madsim)]
         {
             const _: () = assert!(
                 $crate::sabotage::is_one_of(crate::sabotage::NAMES, $name),
@@ -37,7 +37,7 @@ macro_rules! sabotaged {
             );
             $crate::sabotage::enabled().iter().any(|name| name == $name)
         }
-        #[cfg(not(planted))]
+        #[cfg(not(madsim))]
         {
             false
         }

@@ -1,7 +1,7 @@
 //! The process-wide hook through which a server reports probes and events to the simulator.
 //!
 //! The hook is unset unless a simulator installs one with [`set`]. Without a hook, a probe costs a load and a branch,
-//! and a planted bug is always disabled (it is only compiled with `cfg(planted)`).
+//! and a planted bug is always disabled (it is only compiled with `cfg(madsim)`).
 
 mod faults;
 mod key_digests;
@@ -243,13 +243,13 @@ pub fn state_parts(parts: &[(&'static str, u32)]) {
 }
 
 /// Returns whether the planted bug `bug` is enabled.
-#[cfg(planted)]
+#[cfg(madsim)]
 pub fn planted(bug: &'static str) -> bool {
     HOOK.get().is_some_and(|hook| hook.planted(bug))
 }
 
 /// Reports a site of `cargo ci mutants`, and returns whether a mutant may act here. See [`Hook::mutation`].
-#[cfg(planted)]
+#[cfg(madsim)]
 pub fn mutation(probe: Option<&'static str>) -> bool {
     HOOK.get().is_some_and(|hook| hook.mutation(probe))
 }

@@ -7,7 +7,7 @@ use std::sync::OnceLock;
 use mettle_testing::Failed;
 
 /// The flags of a simulated build. They must match the alias in `.cargo/config.toml`.
-const FLAGS: &str = "target.'cfg(all())'.rustflags=['--cfg','madsim','--cfg','planted']";
+const FLAGS: &str = "target.'cfg(all())'.rustflags=['--cfg','madsim']";
 
 /// Returns the workspace root.
 pub(crate) fn root() -> PathBuf {

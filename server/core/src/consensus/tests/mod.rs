@@ -6,7 +6,7 @@ mod kinds;
 #[cfg(feature = "stateright")]
 mod model;
 mod paper;
-#[cfg(planted)]
+#[cfg(madsim)]
 mod planted;
 mod quorum;
 mod scripts;

@@ -320,7 +320,7 @@ fn scripts_dir() -> PathBuf {
 }
 
 /// Returns whether the script `name` produces its recorded output.
-#[cfg(planted)]
+#[cfg(madsim)]
 pub(super) fn matches_recorded_output(name: &str) -> bool {
     let script = std::fs::read_to_string(scripts_dir().join(name)).expect("the script is readable");
     let mut runner = ScriptRunner(Cluster::new(&Setup::default()));

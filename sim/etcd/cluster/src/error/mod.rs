@@ -33,12 +33,6 @@ pub enum HarnessError {
         cfg_remedy()
     )]
     NotSimulated,
-    /// A plan enables a planted bug, and this build has none.
-    #[error(
-        "this binary was built without cfg(planted), so it has no planted bugs\n  {}",
-        cfg_remedy()
-    )]
-    NotPlanted,
     /// A binary that the `real` command needs is not installed.
     #[error(
         "cannot find {program} next to this binary or on PATH\n  \
@@ -367,7 +361,7 @@ fn checkout(build: Option<&Build>) -> String {
     format!("run `git checkout {commit}`{changes} and build with {}", build.compiler)
 }
 
-/// Returns instructions for building with the simulator's `cfg` flags.
+/// Returns instructions for building with `cfg(madsim)`.
 fn cfg_remedy() -> &'static str {
     if invocation::is_cargo() {
         "reason: it was not built by `cargo sim`, or RUSTFLAGS (or CARGO_ENCODED_RUSTFLAGS) in the \
@@ -375,7 +369,7 @@ fn cfg_remedy() -> &'static str {
          remedy: unset RUSTFLAGS, then run `cargo sim …`"
     } else {
         "remedy: install it again with the flags, or use `cargo sim` in a checkout\n    \
-         RUSTFLAGS=\"--cfg madsim --cfg planted\" \
+         RUSTFLAGS=\"--cfg madsim\" \
          cargo install --force --locked --git REPOSITORY mettle-sim --profile sim"
     }
 }

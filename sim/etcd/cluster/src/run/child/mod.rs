@@ -108,11 +108,8 @@ pub fn run(args: &RunArgs, probes: &[&str], choose: Choose<'_>) -> Result<u8, Ha
     Ok(0)
 }
 
-/// Rejects a plan whose planted bugs or operations this build does not have.
+/// Rejects a plan whose operations this build does not have.
 fn require_runnable(spec: &RunSpec) -> Result<(), HarnessError> {
-    if cfg!(all(madsim, not(planted))) && !spec.plants.is_empty() {
-        return Err(HarnessError::NotPlanted);
-    }
     if let Some(tape) = spec.tape() {
         crate::generator::check(tape)
             .and_then(|()| crate::generator::rpc::check_script(spec))
