@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 
 /// The Cargo setting that selects the simulated build. Must match the aliases in `.cargo/config.toml`.
-pub(crate) const SIMULATED_FLAGS: &str =
-    "target.'cfg(all())'.rustflags=['--cfg','madsim']";
+pub(crate) const SIMULATED_FLAGS: &str = "target.'cfg(all())'.rustflags=['--cfg','madsim']";
 
 /// Returns Cargo's target directory, derived from this binary's path, `TARGET/PROFILE/mettle-ci`.
 pub(crate) fn target(root: &Path) -> PathBuf {

@@ -25,11 +25,11 @@ const SAVED_PLANS: &str = "scenarios/open";
 #[derive(Deserialize)]
 struct Summary {
     seeds: String,
-    failures: Vec<Failure>,
+    failures: Vec<FailedSeed>,
 }
 
 #[derive(Deserialize)]
-struct Failure {
+struct FailedSeed {
     scenario: String,
     seed: u64,
     /// The report directory. Only one failure in each group of similar failures has a report.
@@ -67,7 +67,7 @@ fn base() -> String {
 }
 
 /// Saves the plan of a failure, if it has a report. Returns the message to print.
-fn save_plan(root: &Path, failure: &Failure) -> Option<String> {
+fn save_plan(root: &Path, failure: &FailedSeed) -> Option<String> {
     let plan = Path::new(failure.report.as_ref()?).join("plan.json");
     let saved =
         format!("{SAVED_PLANS}/{}-{}.json", failure.scenario.replace('/', "-"), failure.seed);
@@ -90,7 +90,7 @@ mod tests {
         std::fs::write(root.join("report/plan.json"), "plan").unwrap();
         let message = |report: Option<&str>| {
             let report = report.map(str::to_owned);
-            save_plan(&root, &Failure { scenario: "swarm/x".to_owned(), seed: 7, report })
+            save_plan(&root, &FailedSeed { scenario: "swarm/x".to_owned(), seed: 7, report })
         };
         assert_eq!(message(None), None);
         assert!(message(Some("gone")).unwrap().contains("cannot copy"));

@@ -39,11 +39,11 @@ use clap::{Parser, Subcommand};
 #[command(name = "cargo ci", bin_name = "cargo ci")]
 struct Arguments {
     #[command(subcommand)]
-    action: Action,
+    action: CiCommand,
 }
 
 #[derive(Subcommand)]
-enum Action {
+enum CiCommand {
     /// Check project rules that no standard tool covers: file sizes, import cycles, planted bugs, links
     Tidy,
     /// Run rustfmt, tidy, clippy (plain and simulated builds), ruff and mypy
@@ -111,28 +111,28 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let root = workspace_root();
     let ok = match arguments.action {
-        Action::Tidy => tidy::run(&root),
-        Action::Lint => Part::Lint.run(&root),
-        Action::Test => Part::Test.run(&root),
-        Action::Soak { item, seeds } => {
+        CiCommand::Tidy => tidy::run(&root),
+        CiCommand::Lint => Part::Lint.run(&root),
+        CiCommand::Test => Part::Test.run(&root),
+        CiCommand::Soak { item, seeds } => {
             cargo::soak(&root, item.as_deref(), seeds.as_deref())
                 && (item.is_some() || fresh_seeds::sweep(&root, fresh_seeds::MANY))
         }
-        Action::Nightly(args) => nightly::run(&root, &args),
-        Action::NightlyMerge(args) => nightly::merge::run(&args),
-        Action::Coverage(args) => reported(coverage::run(&root, &args)),
-        Action::Mutants(args) => reported(mutants::run(&root, &args)),
-        Action::Compare(args) => compare::run(&root, &args),
-        Action::Scale { parts } => cargo::scale(&root, parts.as_deref()),
-        Action::Loop { commit } => reported(edit_loop::run(&root, commit.as_deref())),
-        Action::Clients { server } => clients::run(&root, &server),
-        Action::Fuzz(args) => fuzz::run(&root, &args),
-        Action::Example => cargo::example(&root),
-        Action::Same => determinism::same(&root),
-        Action::Tune => reported(tune::run(&root)),
-        Action::Dist => reported(dist::build(&root).map(drop)),
-        Action::Picture => reported(picture::run(&root)),
-        Action::All { parts } => all::run(&root, &parts),
+        CiCommand::Nightly(args) => nightly::run(&root, &args),
+        CiCommand::NightlyMerge(args) => nightly::merge::run(&args),
+        CiCommand::Coverage(args) => reported(coverage::run(&root, &args)),
+        CiCommand::Mutants(args) => reported(mutants::run(&root, &args)),
+        CiCommand::Compare(args) => compare::run(&root, &args),
+        CiCommand::Scale { parts } => cargo::scale(&root, parts.as_deref()),
+        CiCommand::Loop { commit } => reported(edit_loop::run(&root, commit.as_deref())),
+        CiCommand::Clients { server } => clients::run(&root, &server),
+        CiCommand::Fuzz(args) => fuzz::run(&root, &args),
+        CiCommand::Example => cargo::example(&root),
+        CiCommand::Same => determinism::same(&root),
+        CiCommand::Tune => reported(tune::run(&root)),
+        CiCommand::Dist => reported(dist::build(&root).map(drop)),
+        CiCommand::Picture => reported(picture::run(&root)),
+        CiCommand::All { parts } => all::run(&root, &parts),
     };
     if ok { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -79,8 +79,8 @@ impl<'a> Loader<'a> {
         Ok((scenario, layers.merged_with_targets()?.1))
     }
 
-    /// Parses a plan, as [`Plan::parse`] does.
+    /// Parses a plan, as [`Plan::parse`] does. Its `test_options` are left to the caller.
     pub fn parse_plan(&self, file: &str, text: &str) -> Result<Plan, LoadError> {
-        Plan::read(file, text, self.probes, self.members_max).map(|(plan, _)| plan)
+        Plan::read(file, text, self.probes, self.members_max, true).map(|(plan, _)| plan)
     }
 }

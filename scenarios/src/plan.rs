@@ -35,6 +35,9 @@ use crate::tape::Tape;
 /// The format version of a plan that lists every setting.
 pub const VERSION: u32 = 1;
 
+/// The key under which a saved plan of the `mettle` crate has the options of its test.
+const TEST_OPTIONS: &str = "test_options";
+
 /// The complete input of one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -172,7 +175,7 @@ impl Plan {
         text: &str,
         probes: &[&str],
     ) -> Result<(Plan, Vec<String>), LoadError> {
-        Plan::read(file, text, probes, MEMBERS_MAX)
+        Plan::read(file, text, probes, MEMBERS_MAX, false)
     }
 
     pub(crate) fn read(
@@ -180,6 +183,7 @@ impl Plan {
         text: &str,
         probes: &[&str],
         members_max: u32,
+        allows_test_options: bool,
     ) -> Result<(Plan, Vec<String>), LoadError> {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let refuse = |line, column, reason: String, remedy: &str| LoadError::Plan {
@@ -208,6 +212,7 @@ impl Plan {
             VERSION | SAVED_VERSION => {
                 let mut fields: Value = serde_json::from_str(text).map_err(malformed)?;
                 remove(Some(&mut fields), "build");
+                remove(Some(&mut fields).filter(|_| allows_test_options), TEST_OPTIONS);
                 for key in retired {
                     remove(fields.get_mut("limits"), key);
                 }

@@ -19,7 +19,7 @@ use crate::etcd_file::{Reader, SkippedChecks};
 use crate::etcd_guard::MEMBER;
 use crate::flags::Flags;
 use crate::server;
-use crate::snapshot_command::{Disk, Target};
+use crate::snapshot_command::{Disk, RestoreTarget};
 use directory::TAKEN;
 pub use directory::prepare;
 
@@ -57,7 +57,7 @@ pub fn adopt(flags: &Flags) -> Result<String, String> {
     let origin = origin::check(last).map_err(refused)?;
     let (identity, revision) = (origin.identity, reader.summary().revision);
 
-    let target = Target::lock(flags)?;
+    let target = RestoreTarget::lock(flags)?;
     // Another process may have finished the takeover before this one got the lock.
     if !prepare(flags)? {
         return Err(format!("{} was taken over by another process", data_dir.display()));
@@ -86,7 +86,7 @@ pub fn adopt(flags: &Flags) -> Result<String, String> {
 
 /// Removes the output of an unfinished takeover. Safe only while the marker file exists, which proves that no member
 /// has used that output.
-fn remove_own_files(target: &Target, data_dir: &Path) -> Result<(), String> {
+fn remove_own_files(target: &RestoreTarget, data_dir: &Path) -> Result<(), String> {
     let disk = &target.platform.disk;
     let removed: Result<(), Fatal> = target.runtime.block_on(async {
         let segments = wal::own_paths(&**disk).await.map_err(Fatal::io("list the WAL"))?;

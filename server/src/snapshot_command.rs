@@ -200,7 +200,7 @@ fn restore(reader: Reader<Disk>, flags: &flags::Flags, is_bumped: bool) -> Resul
     // The operator has chosen the next revision.
     config.limits.reuses_revisions |= is_bumped;
     let identity = config.identity().map_err(|error| error.to_string())?;
-    let (target, revision) = (Target::lock(flags)?, reader.summary().revision);
+    let (target, revision) = (RestoreTarget::lock(flags)?, reader.summary().revision);
     target.import(reader, identity.cluster_id, |chunks| {
         server::restore(&config, &target.platform, chunks)
     })?;
@@ -212,22 +212,22 @@ fn restore(reader: Reader<Disk>, flags: &flags::Flags, is_bumped: bool) -> Resul
 }
 
 /// A locked data directory in which a member is being created.
-pub(crate) struct Target {
+pub(crate) struct RestoreTarget {
     pub(crate) runtime: Runtime,
     pub(crate) platform: Platform,
     _log_lock: Option<File>,
 }
 
-impl Target {
+impl RestoreTarget {
     /// Creates the data and WAL directories if necessary, and locks them.
-    pub(crate) fn lock(flags: &flags::Flags) -> Result<Target, String> {
+    pub(crate) fn lock(flags: &flags::Flags) -> Result<RestoreTarget, String> {
         let directory = flags.data_dir();
         let log_lock = wal_dir::place(&directory, flags.wal_dir.as_deref())?;
         let platform = real::platform(&directory).map_err(|error| error.to_string())?;
         let runtime = runtime()?;
         let locked = runtime.block_on(platform.disk.lock());
         locked.map_err(|error| format!("cannot lock the data directory: {error}"))?;
-        Ok(Target { runtime, platform, _log_lock: log_lock })
+        Ok(RestoreTarget { runtime, platform, _log_lock: log_lock })
     }
 
     /// Streams the file's contents to `write` as snapshot chunks for the cluster `cluster_id`.

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fs, io};
 
-use crate::Kind;
+use crate::OutputKind;
 
 /// Begins the name of a file that is still being written.
 const UNFINISHED: &str = ".mettle-unfinished-";
@@ -36,11 +36,11 @@ fn unwritten(path: &Path, cause: &io::Error) -> io::Error {
 }
 
 /// Fails unless [`write()`] may replace what is at `path`. Call it before the work whose result goes there.
-pub fn check(path: &Path, kind: Kind) -> io::Result<()> {
+pub fn check(path: &Path, kind: OutputKind) -> io::Result<()> {
     if path.is_dir() {
         return Err(unwritten(path, &io::ErrorKind::IsADirectory.into()));
     }
-    match has_contents(path).then(|| Kind::of(path)) {
+    match has_contents(path).then(|| OutputKind::of(path)) {
         Some(None) => Err(refusal(path, "Mettle did not write it")),
         Some(Some(other)) if other != kind => Err(refusal(path, "it is another kind of file")),
         _ => Ok(()),
@@ -48,13 +48,17 @@ pub fn check(path: &Path, kind: Kind) -> io::Result<()> {
 }
 
 /// Creates a file, or replaces an empty one or an earlier one of the same kind.
-pub fn write(path: &Path, kind: Kind, contents: impl AsRef<[u8]>) -> io::Result<()> {
+pub fn write(path: &Path, kind: OutputKind, contents: impl AsRef<[u8]>) -> io::Result<()> {
     check(path, kind)?;
     replace(path, contents.as_ref())
 }
 
 /// Like [`write()`], but first creates the directories that are missing.
-pub fn write_with_parents(path: &Path, kind: Kind, contents: impl AsRef<[u8]>) -> io::Result<()> {
+pub fn write_with_parents(
+    path: &Path,
+    kind: OutputKind,
+    contents: impl AsRef<[u8]>,
+) -> io::Result<()> {
     path.parent().map_or(Ok(()), fs::create_dir_all).map_err(|cause| unwritten(path, &cause))?;
     write(path, kind, contents)
 }
@@ -72,8 +76,8 @@ pub fn write_once(path: &Path, contents: &[u8]) -> io::Result<()> {
 }
 
 /// Removes a file if it is of this kind. A failure only leaves it there.
-pub fn remove(path: &Path, kind: Kind) {
-    if Kind::of(path) == Some(kind) {
+pub fn remove(path: &Path, kind: OutputKind) {
+    if OutputKind::of(path) == Some(kind) {
         let _ = fs::remove_file(path);
     }
 }

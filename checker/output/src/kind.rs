@@ -9,7 +9,7 @@ const HEAD_BYTES: u64 = 8 << 10;
 
 /// A kind of file that Mettle writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum OutputKind {
     /// The page of a history, a run, a sweep or a night.
     Page,
     /// JUnit XML.
@@ -31,32 +31,36 @@ pub enum Kind {
 }
 
 /// How each kind begins and what follows, without white space. Keep the forms of earlier releases.
-const FORMS: [(Kind, &str, &[&str]); 12] = [
+const FORMS: [(OutputKind, &str, &[&str]); 12] = [
     (
-        Kind::Page,
+        OutputKind::Page,
         "<!doctypehtml>",
         &["</title><style>:root{color-scheme:light", "--ink:", "--faint:"],
     ),
-    (Kind::Junit, "<?xml", &[r#"?><testsuitesname="mettle-check""#]),
-    (Kind::Junit, "<?xml", &[r#"?><testsuitesname="mettlesweep""#]),
-    (Kind::Junit, "<?xml", &[r#"?><testsuitesname="cargosimsweep""#]),
+    (OutputKind::Junit, "<?xml", &[r#"?><testsuitesname="mettle-check""#]),
+    (OutputKind::Junit, "<?xml", &[r#"?><testsuitesname="mettlesweep""#]),
+    (OutputKind::Junit, "<?xml", &[r#"?><testsuitesname="cargosimsweep""#]),
     (
-        Kind::Junit,
+        OutputKind::Junit,
         "<?xml",
         &[r#"?><testsuitesname="nightly2"#, r#"<properties><propertyname="build""#],
     ),
-    (Kind::Checkpoint, r#"{"version":1,"build":""#, &[r#"","scenarios":{"#]),
-    (Kind::Night, r#"{"verdict":""#, &[r#"","date":""#, r#","sweep":{"#]),
-    (Kind::Program, r#"{"path":""#, &[r#"","test":""#, r#"","directory":""#]),
-    (Kind::Plan, r#"{"version":1,"#, &[r#""scenario":""#, r#","title":""#, r#","members":"#]),
-    (Kind::SavedPlan, r#"{"version":2,"#, &[r#""scenario":""#, r#","seed":"#]),
-    (Kind::Verdict, r#"{"version":1,"#, &[r#""scenario":""#, r#","seed":"#, r#","verdict":""#]),
-    (Kind::Journal, r#"{"build":""#, &[r#"","plan":""#, r#"","bucket":{"#]),
+    (OutputKind::Checkpoint, r#"{"version":1,"build":""#, &[r#"","scenarios":{"#]),
+    (OutputKind::Night, r#"{"verdict":""#, &[r#"","date":""#, r#","sweep":{"#]),
+    (OutputKind::Program, r#"{"path":""#, &[r#"","test":""#, r#"","directory":""#]),
+    (OutputKind::Plan, r#"{"version":1,"#, &[r#""scenario":""#, r#","title":""#, r#","members":"#]),
+    (OutputKind::SavedPlan, r#"{"version":2,"#, &[r#""scenario":""#, r#","seed":"#]),
+    (
+        OutputKind::Verdict,
+        r#"{"version":1,"#,
+        &[r#""scenario":""#, r#","seed":"#, r#","verdict":""#],
+    ),
+    (OutputKind::Journal, r#"{"build":""#, &[r#"","plan":""#, r#"","bucket":{"#]),
 ];
 
-impl Kind {
+impl OutputKind {
     /// Returns the kind of a file, if Mettle has written it.
-    pub fn of(path: &Path) -> Option<Kind> {
+    pub fn of(path: &Path) -> Option<OutputKind> {
         // Opening a named pipe would block.
         let mut file = path.is_file().then(|| File::open(path).ok())??;
         let mut head = vec![0];

@@ -9,7 +9,7 @@ mod kind;
 pub mod report;
 
 pub use file::{check, remove, write, write_once, write_with_parents};
-pub use kind::Kind;
+pub use kind::OutputKind;
 pub use report::is_output;
 
 #[cfg(test)]

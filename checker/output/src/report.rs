@@ -3,14 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::Kind;
+use crate::OutputKind;
 use crate::file::{self, has_contents, is_unfinished, refusal};
 
 /// The files that make a directory a report. One of them is written before any of the [`OTHERS`].
-const MARKS: [(&str, Kind); 3] =
-    [("plan.json", Kind::Plan), ("verdict.json", Kind::Verdict), ("shrink.ndjson", Kind::Journal)];
+const MARKS: [(&str, OutputKind); 3] = [
+    ("plan.json", OutputKind::Plan),
+    ("verdict.json", OutputKind::Verdict),
+    ("shrink.ndjson", OutputKind::Journal),
+];
 /// These also occur outside of reports.
-const SHARED: [(&str, Kind); 2] = [("index.html", Kind::Page), ("program.json", Kind::Program)];
+const SHARED: [(&str, OutputKind); 2] =
+    [("index.html", OutputKind::Page), ("program.json", OutputKind::Program)];
 /// Only the simulator of etcd's API writes these. A report of another system has [`OPTIONS`].
 const OF_SIMULATOR: [&str; 3] = ["known.toml", "scenario.toml", "test.rs"];
 const OPTIONS: &str = "options.json";
@@ -41,10 +45,10 @@ const INNER: [&str; 2] = ["smallest", "other"];
 const DEPTH_MAX: usize = 16;
 
 fn is_report(directory: &Path) -> bool {
-    MARKS.iter().any(|(name, kind)| Kind::of(&directory.join(name)) == Some(*kind))
+    MARKS.iter().any(|(name, kind)| OutputKind::of(&directory.join(name)) == Some(*kind))
 }
 
-/// Returns whether a report may have a file of this name that has no [`Kind`].
+/// Returns whether a report may have a file of this name that has no [`OutputKind`].
 fn has_report_name(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let is_number = |text: &str| text.parse::<u32>().is_ok();
@@ -118,7 +122,7 @@ fn is_output_within(path: &Path, depth: usize) -> bool {
     let parent = path.parent().unwrap_or(path);
     if !path.is_dir() {
         return path.file_name().is_some_and(is_unfinished)
-            || Kind::of(path).is_some()
+            || OutputKind::of(path).is_some()
             || has_report_name(path) && is_report(parent);
     }
     // A file that has gone meanwhile was renamed into place, or removed with its report.
@@ -129,7 +133,7 @@ fn is_output_within(path: &Path, depth: usize) -> bool {
         // A report that is about to get its first file.
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         return (name.contains("seed-") || INNER.contains(&&*name))
-            && Kind::of(&parent.join("program.json")).is_some();
+            && OutputKind::of(&parent.join("program.json")).is_some();
     }
     depth > 0 && inner.all(is_own)
 }

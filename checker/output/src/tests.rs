@@ -35,13 +35,13 @@ fn only_an_empty_file_or_one_of_the_same_kind_is_replaced() {
     let foreign_junit = JUNIT.replace("mettle sweep", "pytest");
     let foreign_page = "<!doctype html>\n<html lang=\"en\"><head><title>Mettle</title>";
     for (old, kind, is_replaced) in [
-        ("", Kind::Page, true),
-        (PAGE, Kind::Page, true),
-        (JUNIT, Kind::Junit, true),
-        (JUNIT, Kind::Page, false),
-        (&foreign_junit, Kind::Junit, false),
-        (foreign_page, Kind::Page, false),
-        ("{:process 0, :type :invoke}", Kind::Page, false),
+        ("", OutputKind::Page, true),
+        (PAGE, OutputKind::Page, true),
+        (JUNIT, OutputKind::Junit, true),
+        (JUNIT, OutputKind::Page, false),
+        (&foreign_junit, OutputKind::Junit, false),
+        (foreign_page, OutputKind::Page, false),
+        ("{:process 0, :type :invoke}", OutputKind::Page, false),
     ] {
         let scratch = Scratch::with("kinds", &[("file", old)]);
         let path = scratch.0.join("file");
@@ -50,7 +50,7 @@ fn only_an_empty_file_or_one_of_the_same_kind_is_replaced() {
         assert_eq!(refusal.is_some_and(|it| it.contains(path.to_str().unwrap())), !is_replaced);
         assert_eq!(fs::read_dir(&scratch.0).unwrap().count(), 1);
     }
-    write("/dev/null".as_ref(), Kind::Junit, "new").unwrap();
+    write("/dev/null".as_ref(), OutputKind::Junit, "new").unwrap();
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub struct Lane {
 
 /// Processes of different kinds never share a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+enum LaneKind {
     Client,
     Compactor,
     Watcher,
@@ -35,7 +35,7 @@ enum Kind {
 
 struct Process {
     number: u64,
-    kind: Kind,
+    kind: LaneKind,
     first_ns: u64,
     last_ns: u64,
     /// Estimated time at which the client gave up and continued as a new process (ns).
@@ -46,7 +46,7 @@ struct Process {
 
 /// The processes of one lane.
 struct Group {
-    kind: Kind,
+    kind: LaneKind,
     processes: Vec<u64>,
     /// The number of clients that these processes stand for.
     clients: usize,
@@ -67,12 +67,12 @@ pub fn assign(rows: &[Row], deadline_ns: u64) -> (Vec<Lane>, BTreeMap<u64, usize
     }
     let lane = |Group { kind, processes, clients, .. }| {
         let name = match (kind, clients) {
-            (Kind::Watcher, 2..) => format!("{clients} watchers"),
+            (LaneKind::Watcher, 2..) => format!("{clients} watchers"),
             (_, 2..) => format!("{clients} clients"),
-            (Kind::Compactor, _) if processes.len() == 1 => named(&processes) + " compacts",
+            (LaneKind::Compactor, _) if processes.len() == 1 => named(&processes) + " compacts",
             _ => named(&processes),
         };
-        Lane { name, watch: kind == Kind::Watcher, processes }
+        Lane { name, watch: kind == LaneKind::Watcher, processes }
     };
     (groups.into_iter().map(lane).collect(), of)
 }
@@ -99,7 +99,7 @@ fn clients(processes: Vec<Process>) -> Vec<Group> {
         }
         let group = &mut groups[index];
         group.processes.push(number);
-        let is_open = kind == Kind::Watcher && is_watching;
+        let is_open = kind == LaneKind::Watcher && is_watching;
         group.until_ns = if is_open { u64::MAX } else { last_ns.max(ended_ns.unwrap_or(0)) };
         free.extend(ended_ns.map(|ended_ns| (last_ns, ended_ns, index)));
     }
@@ -114,7 +114,7 @@ fn shared(clients: Vec<Group>) -> Vec<Group> {
     let whole = times().max().unwrap_or(0) - times().min().unwrap_or(0);
     let mut groups: Vec<Group> = Vec::new();
     // The shared groups of each kind, as (end, index in `groups`), with the one that ends first on top.
-    let mut open: BTreeMap<Kind, BinaryHeap<Reverse<(u64, usize)>>> = BTreeMap::new();
+    let mut open: BTreeMap<LaneKind, BinaryHeap<Reverse<(u64, usize)>>> = BTreeMap::new();
     for client in clients {
         let open = open.entry(client.kind).or_default();
         match open.peek().copied() {
@@ -139,9 +139,9 @@ fn processes(rows: &[Row], deadline_ns: u64) -> Vec<Process> {
     let mut processes: BTreeMap<u64, Process> = BTreeMap::new();
     for row in rows {
         let kind = match row.op {
-            Op::Compact => Kind::Compactor,
-            op if op.is_watch() => Kind::Watcher,
-            _ => Kind::Client,
+            Op::Compact => LaneKind::Compactor,
+            op if op.is_watch() => LaneKind::Watcher,
+            _ => LaneKind::Client,
         };
         let process = processes.entry(row.process).or_insert(Process {
             number: row.process,

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{AccessHistory, Cases, EXCLUSIVE, Failure, LEADER_ORDER, LEASE_ALIVE};
+use super::{AccessHistory, AccessViolation, Cases, EXCLUSIVE, LEADER_ORDER, LEASE_ALIVE};
 use crate::display::time;
 
 /// A successful `Lock` or `Campaign` call, and what the holder then wrote.
@@ -85,17 +85,19 @@ pub(super) fn cases(history: &AccessHistory) -> [Cases; 3] {
             time(call_ns),
             later.what
         );
-        Some(Failure { at_ns: Some(call_ns), reason })
+        Some(AccessViolation { at_ns: Some(call_ns), reason })
     });
     let streamed = history.observed.iter().flat_map(|tokens| tokens.windows(2)).map(|pair| {
         let [before, after] = [pair[0], pair[1]];
-        (after < before).then(|| Failure {
+        (after < before).then(|| AccessViolation {
             at_ns: None,
             reason: format!("Observe went back to a past leader: from the key created at revision {before} to {after}"),
         })
     });
-    let overlaps = all.iter().map(|it| Failure::at(it.return_ns, it.overlap(all)));
-    let late = all.iter().map(|it| Failure::at(it.return_ns, it.after_lease(it.lease_ended?, all)));
+    let overlaps = all.iter().map(|it| AccessViolation::at(it.return_ns, it.overlap(all)));
+    let late = all
+        .iter()
+        .map(|it| AccessViolation::at(it.return_ns, it.after_lease(it.lease_ended?, all)));
     [
         (EXCLUSIVE, overlaps.collect()),
         (LEASE_ALIVE, late.collect()),

@@ -67,7 +67,7 @@ pub fn check(history: &AccessHistory, report: &mut Report) -> BTreeMap<&'static 
     let mut broken_at_ns = BTreeMap::new();
     for (name, cases) in permissions::cases(history).into_iter().chain(locks::cases(history)) {
         let (examined, mut verdict) = (cases.len() as u64, Verdict::Legal);
-        if let Some(Failure { at_ns, reason }) = cases.into_iter().flatten().next() {
+        if let Some(AccessViolation { at_ns, reason }) = cases.into_iter().flatten().next() {
             broken_at_ns.extend(at_ns.map(|at_ns| (name, at_ns)));
             verdict = Verdict::broken(name, reason, Vec::new());
             if !matches!(report.verdict, Verdict::Broken(_)) {
@@ -80,15 +80,15 @@ pub fn check(history: &AccessHistory, report: &mut Report) -> BTreeMap<&'static 
 }
 
 /// A check's name, and the result of each case that it examined.
-type Cases = (&'static str, Vec<Option<Failure>>);
+type Cases = (&'static str, Vec<Option<AccessViolation>>);
 
-struct Failure {
+struct AccessViolation {
     at_ns: Option<u64>,
     reason: String,
 }
 
-impl Failure {
-    fn at(at_ns: u64, reason: Option<String>) -> Option<Failure> {
-        Some(Failure { at_ns: Some(at_ns), reason: reason? })
+impl AccessViolation {
+    fn at(at_ns: u64, reason: Option<String>) -> Option<AccessViolation> {
+        Some(AccessViolation { at_ns: Some(at_ns), reason: reason? })
     }
 }

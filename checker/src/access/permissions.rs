@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ALLOWED, AccessHistory, Cases, DENIED, Failure};
+use super::{ALLOWED, AccessHistory, AccessViolation, Cases, DENIED};
 use crate::display::time;
 
 /// The bit of [`Setting::Permission`] that allows reads.
@@ -221,7 +221,7 @@ pub(super) fn cases(history: &AccessHistory) -> [Cases; 2] {
     };
     let allowed = windows(true).map(|window| {
         let reason = |it| format!("a request was allowed without {it}: {}", window.describe());
-        Failure::at(window.attempt.return_ns, window.obstacle().map(reason))
+        AccessViolation::at(window.attempt.return_ns, window.obstacle().map(reason))
     });
     let denied = windows(false).map(|window| {
         let reason = || {
@@ -230,7 +230,7 @@ pub(super) fn cases(history: &AccessHistory) -> [Cases; 2] {
                 window.describe()
             )
         };
-        Failure::at(window.attempt.return_ns, window.had_to_be_allowed().then(reason))
+        AccessViolation::at(window.attempt.return_ns, window.had_to_be_allowed().then(reason))
     });
     [(ALLOWED, allowed.collect()), (DENIED, denied.collect())]
 }

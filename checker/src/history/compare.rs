@@ -55,7 +55,7 @@ pub enum Operand {
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
-enum Target {
+enum CompareTarget {
     #[default]
     Version,
     Create,
@@ -71,7 +71,7 @@ struct Wire {
     #[serde(skip_serializing_if = "Blob::is_empty")]
     range_end: Blob,
     result: CompareResult,
-    target: Target,
+    target: CompareTarget,
     #[serde(skip_serializing_if = "Option::is_none")]
     version: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -89,21 +89,23 @@ impl TryFrom<Wire> for Compare {
 
     fn try_from(wire: Wire) -> Result<Self, String> {
         let given = [
-            (Target::Version, wire.version.is_some()),
-            (Target::Create, wire.create_revision.is_some()),
-            (Target::Mod, wire.mod_revision.is_some()),
-            (Target::Value, wire.value.is_some()),
-            (Target::Lease, wire.lease.is_some()),
+            (CompareTarget::Version, wire.version.is_some()),
+            (CompareTarget::Create, wire.create_revision.is_some()),
+            (CompareTarget::Mod, wire.mod_revision.is_some()),
+            (CompareTarget::Value, wire.value.is_some()),
+            (CompareTarget::Lease, wire.lease.is_some()),
         ];
         if given.iter().any(|(target, some)| *some && *target != wire.target) {
             return Err(format!("a compare's operand does not match its target {:?}", wire.target));
         }
         let operand = match wire.target {
-            Target::Version => Operand::Version(wire.version.unwrap_or_default()),
-            Target::Create => Operand::CreateRevision(wire.create_revision.unwrap_or_default()),
-            Target::Mod => Operand::ModRevision(wire.mod_revision.unwrap_or_default()),
-            Target::Value => Operand::Value(wire.value.unwrap_or_default()),
-            Target::Lease => Operand::Lease(wire.lease.unwrap_or_default()),
+            CompareTarget::Version => Operand::Version(wire.version.unwrap_or_default()),
+            CompareTarget::Create => {
+                Operand::CreateRevision(wire.create_revision.unwrap_or_default())
+            }
+            CompareTarget::Mod => Operand::ModRevision(wire.mod_revision.unwrap_or_default()),
+            CompareTarget::Value => Operand::Value(wire.value.unwrap_or_default()),
+            CompareTarget::Lease => Operand::Lease(wire.lease.unwrap_or_default()),
         };
         Ok(Compare { key: wire.key, range_end: wire.range_end, result: wire.result, operand })
     }
@@ -119,16 +121,20 @@ impl From<Compare> for Wire {
         };
         match compare.operand {
             Operand::Version(version) => {
-                (wire.target, wire.version) = (Target::Version, Some(version));
+                (wire.target, wire.version) = (CompareTarget::Version, Some(version));
             }
             Operand::CreateRevision(revision) => {
-                (wire.target, wire.create_revision) = (Target::Create, Some(revision));
+                (wire.target, wire.create_revision) = (CompareTarget::Create, Some(revision));
             }
             Operand::ModRevision(revision) => {
-                (wire.target, wire.mod_revision) = (Target::Mod, Some(revision));
+                (wire.target, wire.mod_revision) = (CompareTarget::Mod, Some(revision));
             }
-            Operand::Value(value) => (wire.target, wire.value) = (Target::Value, Some(value)),
-            Operand::Lease(lease) => (wire.target, wire.lease) = (Target::Lease, Some(lease)),
+            Operand::Value(value) => {
+                (wire.target, wire.value) = (CompareTarget::Value, Some(value));
+            }
+            Operand::Lease(lease) => {
+                (wire.target, wire.lease) = (CompareTarget::Lease, Some(lease));
+            }
         }
         wire
     }

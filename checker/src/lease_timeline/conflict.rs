@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use super::event::{Event, Kind};
+use super::event::{Event, LeaseEventKind};
 use super::search::Stuck;
 
 /// A lease id without a valid timeline.
@@ -30,11 +30,16 @@ impl Conflict {
             let events =
                 replayed.iter().zip(needed).filter_map(|(event, is_needed)| match event.kind {
                     _ if *is_needed => Some(*event),
-                    Kind::End | Kind::Detach => Some(Event::at(event.revision(), Kind::Detach, 0)),
+                    LeaseEventKind::End | LeaseEventKind::Detach => {
+                        Some(Event::at(event.revision(), LeaseEventKind::Detach, 0))
+                    }
                     _ => None,
                 });
-            let release =
-                Event { low: 2 * base + 1, high: 2 * base + 1, ..Event::at(base, Kind::Detach, 0) };
+            let release = Event {
+                low: 2 * base + 1,
+                high: 2 * base + 1,
+                ..Event::at(base, LeaseEventKind::Detach, 0)
+            };
             events.chain((!needed[replayed.len()]).then_some(release)).collect()
         };
         let mut parts = vec![(0, needed.len())];
@@ -52,8 +57,10 @@ impl Conflict {
         for (event, is_needed) in replayed.iter().zip(&needed) {
             conflict.writes.extend(is_needed.then_some(event.revision()));
             match event.kind {
-                Kind::End | Kind::Detach => until = event.revision() - 1,
-                Kind::Attach if *is_needed => conflict.attached.push(event.revision()..=until),
+                LeaseEventKind::End | LeaseEventKind::Detach => until = event.revision() - 1,
+                LeaseEventKind::Attach if *is_needed => {
+                    conflict.attached.push(event.revision()..=until);
+                }
                 _ => {}
             }
         }

@@ -21,7 +21,7 @@ pub(crate) fn promised(record: &Record, ttl: i64, tolerance_ns: u64) -> u64 {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum LeaseEventKind {
     Grant(Promise),
     Renew(Promise),
     Revoke,
@@ -40,7 +40,7 @@ pub(super) enum Kind {
 /// A step in the timeline of a lease id. It happened within both a range of times and a range of slots.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Event {
-    pub(super) kind: Kind,
+    pub(super) kind: LeaseEventKind,
     /// The id of the record; `None` if the event follows from the order of writes.
     pub(super) record: Option<u64>,
     pub(super) from_ns: u64,
@@ -50,7 +50,7 @@ pub(crate) struct Event {
 }
 
 impl Event {
-    pub(super) fn at(revision: i64, kind: Kind, from_ns: u64) -> Self {
+    pub(super) fn at(revision: i64, kind: LeaseEventKind, from_ns: u64) -> Self {
         let slot = revision.saturating_mul(2);
         Event { kind, record: None, from_ns, by_ns: u64::MAX, low: slot, high: slot }
     }
@@ -77,35 +77,37 @@ pub(super) fn of_record(record: &Record, tolerance_ns: u64, mut found: impl FnMu
     };
     match (&record.request, &record.response) {
         (Request::LeaseGrant(grant), _) if record.outcome == Outcome::Unknown => {
-            add(grant.id, Kind::Grant(promise(grant.ttl.max(1))), ANYWHERE);
+            add(grant.id, LeaseEventKind::Grant(promise(grant.ttl.max(1))), ANYWHERE);
         }
         (Request::LeaseRevoke(lease), _) if record.outcome != Outcome::Fail => {
-            add(lease.id, Kind::Revoke, (gap, gap));
+            add(lease.id, LeaseEventKind::Revoke, (gap, gap));
         }
         _ if record.outcome == Outcome::Unknown => {}
         (_, Some(Response::LeaseGrant(lease))) => {
-            add(lease.id, Kind::Grant(promise(lease.ttl)), (gap, gap));
+            add(lease.id, LeaseEventKind::Grant(promise(lease.ttl)), (gap, gap));
         }
         // The header is read before the renewal, on a member that may lag.
         (_, Some(Response::LeaseKeepAlive(lease))) if lease.ttl > 0 => {
-            add(lease.id, Kind::Renew(promise(lease.ttl)), (gap, i64::MAX));
+            add(lease.id, LeaseEventKind::Renew(promise(lease.ttl)), (gap, i64::MAX));
         }
-        (_, Some(Response::LeaseKeepAlive(lease))) => add(lease.id, Kind::Absent, (gap, i64::MAX)),
+        (_, Some(Response::LeaseKeepAlive(lease))) => {
+            add(lease.id, LeaseEventKind::Absent, (gap, i64::MAX));
+        }
         (_, Some(Response::LeaseTimeToLive(lease))) if lease.is_missing() => {
-            add(lease.id, Kind::Absent, ANYWHERE);
+            add(lease.id, LeaseEventKind::Absent, ANYWHERE);
         }
         (Request::Put(put), Some(Response::Put(_))) => {
-            add(put.lease, Kind::Present, (write, write));
+            add(put.lease, LeaseEventKind::Present, (write, write));
         }
         (Request::Txn(txn), Some(Response::Txn(response))) => {
             for (op, _) in txn.answered_ops(response) {
                 if let PlainOp::Put(put) = op {
-                    add(put.lease, Kind::Present, (write, write));
+                    add(put.lease, LeaseEventKind::Present, (write, write));
                 }
             }
         }
         (Request::LeaseGrant(grant), Some(Response::Error(error))) if error.message == EXISTS => {
-            add(grant.id, Kind::Present, ANYWHERE);
+            add(grant.id, LeaseEventKind::Present, ANYWHERE);
         }
         (request, Some(Response::Error(error)))
             if error.message == Refusal::LeaseNotFound.text() =>
@@ -113,7 +115,7 @@ pub(super) fn of_record(record: &Record, tolerance_ns: u64, mut found: impl FnMu
             let mut ids = named(request);
             ids.dedup();
             if let [id] = ids[..] {
-                add(id, Kind::Absent, ANYWHERE);
+                add(id, LeaseEventKind::Absent, ANYWHERE);
             }
         }
         _ => {}
@@ -161,13 +163,16 @@ pub(super) fn of_order(
             let count = keys.entry(id).or_insert_with(|| store.attached(id).len() as i64);
             let own = events.entry(id).or_default();
             let kind = match (*count - gain, *count) {
-                (0, 1..) => Some(Kind::Attach),
-                (1.., 0) if write.is_some_and(|it| it.ended == Some(id)) => Some(Kind::End),
-                (1.., 0) => Some(Kind::Detach),
+                (0, 1..) => Some(LeaseEventKind::Attach),
+                (1.., 0) if write.is_some_and(|it| it.ended == Some(id)) => {
+                    Some(LeaseEventKind::End)
+                }
+                (1.., 0) => Some(LeaseEventKind::Detach),
                 _ => None,
             };
             let from_ns = write.filter(|_| used.contains(&id)).map_or(0, |it| it.call_ns);
-            let kinds = kind.into_iter().chain(used.contains(&id).then_some(Kind::Present));
+            let kinds =
+                kind.into_iter().chain(used.contains(&id).then_some(LeaseEventKind::Present));
             own.extend(kinds.map(|kind| Event::at(revision, kind, from_ns)));
             *count -= gain;
         }
@@ -204,6 +209,6 @@ impl Clock {
 
     /// Returns an event that lets a lease lose its keys in an unobserved revision.
     pub(super) fn unseen(&self) -> Event {
-        Event::at(self.base + self.from_ns.len() as i64, Kind::Detach, 0)
+        Event::at(self.base + self.from_ns.len() as i64, LeaseEventKind::Detach, 0)
     }
 }

@@ -1,6 +1,6 @@
 //! Describes a lease timeline that has no valid order.
 
-use super::event::Kind;
+use super::event::LeaseEventKind;
 use super::search::Stuck;
 use super::state::Lease;
 use crate::display;
@@ -11,18 +11,22 @@ impl Stuck {
     pub(crate) fn violation(&self, id: i64, witness: impl Fn(i64) -> Option<u64>) -> Violation {
         let Stuck { event, state } = self;
         let what = match event.kind {
-            Kind::Grant(_) => "was granted again".to_owned(),
-            Kind::Renew(promise) => format!("was renewed for {} s", promise.ttl),
-            Kind::Revoke => "was revoked".to_owned(),
-            Kind::Present | Kind::Attach | Kind::Detach => "was in use".to_owned(),
-            Kind::Absent => "was not found".to_owned(),
-            Kind::End => format!("expired early: revision {} deleted its keys", event.revision()),
+            LeaseEventKind::Grant(_) => "was granted again".to_owned(),
+            LeaseEventKind::Renew(promise) => format!("was renewed for {} s", promise.ttl),
+            LeaseEventKind::Revoke => "was revoked".to_owned(),
+            LeaseEventKind::Present | LeaseEventKind::Attach | LeaseEventKind::Detach => {
+                "was in use".to_owned()
+            }
+            LeaseEventKind::Absent => "was not found".to_owned(),
+            LeaseEventKind::End => {
+                format!("expired early: revision {} deleted its keys", event.revision())
+            }
         };
         let why = match state.lease {
             Lease::Live { promise, .. }
                 if promise.until_ns == u64::MAX
                     || state.has_keys
-                        && event.kind != Kind::End
+                        && event.kind != LeaseEventKind::End
                         && promise.until_ns <= event.by_ns =>
             {
                 "no revision or revocation had ended it".to_owned()

@@ -1,6 +1,6 @@
 //! Orders the events of one lease id, by a breadth-first search of limited width.
 
-use super::event::{Event, Kind};
+use super::event::{Event, LeaseEventKind};
 use super::state::{Lease, Optional, State};
 
 /// The width that orders almost every legal timeline.
@@ -110,7 +110,7 @@ impl<'a> Search<'a> {
         }
         let has_revocation = |revision| {
             let mut open = open.clone().map(|(index, _)| &events[index]);
-            open.any(|event| event.kind == Kind::Revoke && event.revision() == revision)
+            open.any(|event| event.kind == LeaseEventKind::Revoke && event.revision() == revision)
         };
         for index in enabled.by_ref().take(CHOICES_MAX) {
             node.state.step(&events[index], now_ns, self.optional, |state| match state.lease {

@@ -3,7 +3,7 @@
 //! Expiries, and requests of unknown outcome, are applied only just before an event that needs them. No order is lost,
 //! because each has an earliest time but no latest one.
 
-use super::event::{Event, Kind, Promise};
+use super::event::{Event, LeaseEventKind, Promise};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Lease {
@@ -25,8 +25,8 @@ pub(super) struct Optional {
 impl Optional {
     pub(super) fn add(&mut self, event: Event) {
         let list = match event.kind {
-            Kind::Grant(_) => &mut self.grants,
-            Kind::Revoke => &mut self.revocations,
+            LeaseEventKind::Grant(_) => &mut self.grants,
+            LeaseEventKind::Revoke => &mut self.revocations,
             _ => return,
         };
         list.insert(list.partition_point(|it| it.from_ns <= event.from_ns), event);
@@ -67,8 +67,9 @@ impl State {
     /// Returns whether `event` is valid in this state, and leaves it unchanged.
     pub(super) fn satisfies(&self, event: &Event) -> bool {
         match (event.kind, self.lease) {
-            (Kind::Present, Lease::Live { .. }) | (Kind::Absent, Lease::Absent) => true,
-            (Kind::Renew(new), Lease::Live { promise, is_exact: true }) => {
+            (LeaseEventKind::Present, Lease::Live { .. })
+            | (LeaseEventKind::Absent, Lease::Absent) => true,
+            (LeaseEventKind::Renew(new), Lease::Live { promise, is_exact: true }) => {
                 new.ttl == promise.ttl && new.until_ns <= promise.until_ns
             }
             _ => false,
@@ -89,7 +90,9 @@ impl State {
             ..state.clone()
         };
         if let Lease::Revoking { revision, by_ns } = self.lease {
-            if event.kind == Kind::Revoke && event.revision() == revision && event.from_ns <= by_ns
+            if event.kind == LeaseEventKind::Revoke
+                && event.revision() == revision
+                && event.from_ns <= by_ns
             {
                 next(with(Lease::Absent, self));
             }
@@ -97,28 +100,28 @@ impl State {
         }
         let ended = self.ended(now_ns, optional).filter(|_| !self.has_keys);
         match (event.kind, &ended) {
-            (Kind::Detach, _) => return next(State { has_keys: false, ..self.clone() }),
-            (Kind::Absent, Some(ended)) => return next(with(Lease::Absent, ended)),
-            (Kind::Grant(promise), Some(ended)) => {
+            (LeaseEventKind::Detach, _) => return next(State { has_keys: false, ..self.clone() }),
+            (LeaseEventKind::Absent, Some(ended)) => return next(with(Lease::Absent, ended)),
+            (LeaseEventKind::Grant(promise), Some(ended)) => {
                 return next(with(Lease::Live { promise, is_exact: promise.ttl > 0 }, ended));
             }
-            (Kind::Absent | Kind::Grant(_), None) => return,
+            (LeaseEventKind::Absent | LeaseEventKind::Grant(_), None) => return,
             _ => {}
         }
         let granted = ended.iter().flat_map(|ended| ended.granted(now_ns, optional));
         for state in std::iter::once(self.clone()).chain(granted) {
             let Lease::Live { promise, is_exact } = state.lease else { continue };
             match event.kind {
-                Kind::Present => next(state),
-                Kind::Attach => next(State { has_keys: true, ..state }),
-                Kind::Revoke => next(with(Lease::Absent, &state)),
-                Kind::Renew(new)
+                LeaseEventKind::Present => next(state),
+                LeaseEventKind::Attach => next(State { has_keys: true, ..state }),
+                LeaseEventKind::Revoke => next(with(Lease::Absent, &state)),
+                LeaseEventKind::Renew(new)
                     if new.ttl == promise.ttl || !is_exact && new.ttl > promise.ttl =>
                 {
                     let promise = Promise { until_ns: new.until_ns.max(promise.until_ns), ..new };
                     next(with(Lease::Live { promise, is_exact: true }, &state));
                 }
-                Kind::End => {
+                LeaseEventKind::End => {
                     let state = State { has_keys: false, ..state };
                     state.ended(now_ns, optional).into_iter().for_each(&mut next);
                     next(with(
@@ -146,7 +149,7 @@ impl State {
         let mut overdue = Vec::new();
         let called = optional.grants.iter().take_while(move |grant| grant.from_ns <= now_ns);
         called.filter(|grant| !self.grants.contains(&grant.record)).filter_map(move |grant| {
-            let Kind::Grant(promise) = grant.kind else { return None };
+            let LeaseEventKind::Grant(promise) = grant.kind else { return None };
             if overdue.contains(&promise.ttl) && promise.until_ns <= now_ns {
                 return None;
             }

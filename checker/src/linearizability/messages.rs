@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::indeterminate::IndeterminateWrites;
 use super::observations::shown_at;
 use super::ops::{Ops, broken};
-use super::replay::{Cause, Failure};
+use super::replay::{Cause, ReplayFailure};
 use crate::anomaly::{LOST_WRITE, NOT_LINEARIZABLE, PHANTOM_WRITE, WRONG_EVENT, WRONG_RESPONSE};
 use crate::budget::megabytes;
 use crate::display;
@@ -23,7 +23,7 @@ pub(crate) type Explanation = (String, Vec<u64>);
 pub(crate) fn refuted(
     ops: &Ops<'_>,
     indeterminate: &IndeterminateWrites<'_>,
-    failure: &Failure,
+    failure: &ReplayFailure,
 ) -> Verdict {
     let (mut reason, evidence) = explain(ops, failure);
     if failure.guessed {
@@ -36,7 +36,7 @@ pub(crate) fn refuted(
     broken(anomaly(failure), reason, evidence, failure.revision)
 }
 
-fn anomaly(failure: &Failure) -> &'static str {
+fn anomaly(failure: &ReplayFailure) -> &'static str {
     match &failure.cause {
         Cause::Answer(_, mismatch) => anomaly_of(mismatch, failure.writer.is_some()),
         Cause::Nothing(_) | Cause::NoWriter => PHANTOM_WRITE,
@@ -50,7 +50,7 @@ pub(super) fn anomaly_of(mismatch: &Mismatch, has_writer: bool) -> &'static str 
 }
 
 /// Describes a watch event or serializable read that contradicts an otherwise linearizable history.
-pub(crate) fn contradicted_evidence(ops: &Ops<'_>, failure: &Failure) -> Explanation {
+pub(crate) fn contradicted_evidence(ops: &Ops<'_>, failure: &ReplayFailure) -> Explanation {
     let (reason, evidence) = explain(ops, failure);
     let reason = format!(
         "the responses are linearizable, but watch events or serializable reads contradict them: {reason}"
@@ -60,7 +60,7 @@ pub(crate) fn contradicted_evidence(ops: &Ops<'_>, failure: &Failure) -> Explana
 
 /// Describes a search that ran out of budget: the unclaimed revisions, the candidate writes, and the
 /// flag that raises the limit.
-pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Explanation {
+pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &ReplayFailure, steps: u64) -> Explanation {
     if failure.is_abandoned {
         let reason =
             "the search for an order was stopped, because the history breaks another guarantee";
@@ -107,7 +107,7 @@ pub(crate) fn inconclusive(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Expl
 }
 
 /// Builds the `unknown` verdict for a search that ran out of budget.
-pub(crate) fn open(ops: &Ops<'_>, failure: &Failure, steps: u64) -> Verdict {
+pub(crate) fn open(ops: &Ops<'_>, failure: &ReplayFailure, steps: u64) -> Verdict {
     let (reason, evidence) = inconclusive(ops, failure, steps);
     Verdict::unknown(LINEARIZABILITY, reason, evidence)
 }
@@ -118,7 +118,7 @@ fn region(ops: &Ops<'_>, revision: i64) -> Vec<i64> {
     if holes.is_empty() { ops.holes().collect() } else { holes }
 }
 
-fn explain(ops: &Ops<'_>, failure: &Failure) -> Explanation {
+fn explain(ops: &Ops<'_>, failure: &ReplayFailure) -> Explanation {
     let revision = failure.revision;
     match &failure.cause {
         Cause::Answer(place, mismatch) => {

@@ -7,7 +7,7 @@ use super::lease_order::{self, LeaseOrder};
 use super::messages::{self, Explanation};
 use super::observations::{self, Observation};
 use super::ops::Ops;
-use super::replay::{Cause, Ending, Failure, Input, Placement, Replay};
+use super::replay::{Cause, Ending, Input, Placement, Replay, ReplayFailure};
 use super::response_evidence::{EvidenceSource, ResponseEvidence};
 use super::watch_evidence::WatchEvidence;
 use super::{omissions, real_time, unplaced};
@@ -72,7 +72,7 @@ impl Ordered {
         self.leases.as_ref()?.result.as_ref().err().cloned().map(Verdict::Broken)
     }
 
-    fn about(mut self, failure: &Failure) -> Self {
+    fn about(mut self, failure: &ReplayFailure) -> Self {
         self.guessed = failure.guessed;
         if let (Cause::Answer(_, mismatch), false) = (&failure.cause, failure.guessed)
             && let Scope::Key(key) = &mismatch.scope
@@ -240,8 +240,8 @@ pub(super) fn needs_guide(input: Input<'_, '_>) -> bool {
 enum FullReplayFailure {
     /// An event or read refers to a revision that the store cannot reach even if all indeterminate writes took effect.
     OutOfReach,
-    Refuted(Failure),
-    Exhausted(Failure, u64),
+    Refuted(ReplayFailure),
+    Exhausted(ReplayFailure, u64),
 }
 
 /// Combines the results of the replays with and without watch events and serializable reads.

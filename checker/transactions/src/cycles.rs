@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use crate::Level;
 use crate::graph::{Arc, Dependency, Graph, Rule, Vertex, vertex};
 use crate::history::NONE;
-use crate::level::{Kind, Order};
+use crate::level::{AnomalyKind, Order};
 
 /// A search for a shorter cycle visits this many edges, and two more for each edge of the graph.
 const SHORTENING_STEPS: usize = 1_000_000;
@@ -16,7 +16,7 @@ const SHORTENING_STEPS: usize = 1_000_000;
 const DECIDING_FACTOR: usize = 50;
 
 pub(crate) struct Cycle {
-    pub(crate) kind: Kind,
+    pub(crate) kind: AnomalyKind,
     pub(crate) order: Order,
     /// Its edges, each from a transaction to a transaction.
     pub(crate) arcs: Vec<Arc>,
@@ -30,31 +30,34 @@ pub(crate) struct Search {
 
 /// Returns the rule of the paths that can form a cycle of this kind, or a worse one. The bit of `G-single` says that
 /// the path has an `rw` edge, and that of `G-nonadjacent` that it ends with one.
-pub(crate) fn rule(kind: Kind, order: Order) -> impl Rule {
+pub(crate) fn rule(kind: AnomalyKind, order: Order) -> impl Rule {
     move |bit, dependency| match dependency {
-        Dependency::WriteRead if kind == Kind::G0 => None,
+        Dependency::WriteRead if kind == AnomalyKind::G0 => None,
         Dependency::Process if order < Order::Process => None,
         Dependency::Realtime if order < Order::Realtime => None,
-        Dependency::ReadWrite if kind == Kind::G2Item => Some(false),
-        Dependency::ReadWrite => (kind >= Kind::GSingle && !bit).then_some(true),
-        _ => Some(bit && kind == Kind::GSingle),
+        Dependency::ReadWrite if kind == AnomalyKind::G2Item => Some(false),
+        Dependency::ReadWrite => (kind >= AnomalyKind::GSingle && !bit).then_some(true),
+        _ => Some(bit && kind == AnomalyKind::GSingle),
     }
 }
 
-fn components(graph: &Graph, kind: Kind, order: Order) -> Vec<u32> {
-    graph.components(&rule(if kind == Kind::GSingle { Kind::GNonadjacent } else { kind }, order))
+fn components(graph: &Graph, kind: AnomalyKind, order: Order) -> Vec<u32> {
+    graph.components(&rule(
+        if kind == AnomalyKind::GSingle { AnomalyKind::GNonadjacent } else { kind },
+        order,
+    ))
 }
 
 pub(crate) fn search(graph: &Graph, level: Level) -> Search {
     let mut search = Search { cycles: Vec::new(), is_complete: true };
-    let kinds = Kind::CYCLES.into_iter().filter(|kind| level.forbids(*kind, Order::None));
+    let kinds = AnomalyKind::CYCLES.into_iter().filter(|kind| level.forbids(*kind, Order::None));
     let widest = kinds.clone().next_back().expect("every level forbids G0");
     if components(graph, widest, level.order).iter().all(|component| *component == NONE) {
         return search;
     }
     for order in Order::ALL.into_iter().filter(|order| *order <= level.order) {
         for kind in kinds.clone() {
-            let decides = kind == Kind::GSingle && kind == widest;
+            let decides = kind == AnomalyKind::GSingle && kind == widest;
             let (cycle, steps_left) =
                 shortest(graph, kind, order, if decides { DECIDING_FACTOR } else { 1 });
             search.cycles.extend(cycle);
@@ -65,13 +68,19 @@ pub(crate) fn search(graph: &Graph, level: Level) -> Search {
 }
 
 /// Returns a short cycle of this kind, or a worse one. In a large graph it may miss a `G-single`.
-pub(crate) fn any(graph: &Graph, kind: Kind, order: Order) -> Option<Cycle> {
-    let mut kinds = [kind].into_iter().chain((kind == Kind::GSingle).then_some(Kind::G1c));
+pub(crate) fn any(graph: &Graph, kind: AnomalyKind, order: Order) -> Option<Cycle> {
+    let mut kinds =
+        [kind].into_iter().chain((kind == AnomalyKind::GSingle).then_some(AnomalyKind::G1c));
     kinds.find_map(|kind| shortest(graph, kind, order, 1).0)
 }
 
 /// Returns the shortest cycle that it finds with `factor` times the usual steps, and the steps that are left.
-fn shortest(graph: &Graph, kind: Kind, order: Order, factor: usize) -> (Option<Cycle>, usize) {
+fn shortest(
+    graph: &Graph,
+    kind: AnomalyKind,
+    order: Order,
+    factor: usize,
+) -> (Option<Cycle>, usize) {
     let steps_left = factor * (SHORTENING_STEPS + 2 * graph.arcs.len());
     let components = components(graph, kind, order);
     if components.iter().all(|component| *component == NONE) {
@@ -98,7 +107,7 @@ impl Reached {
 
 struct Walker<'a, R> {
     graph: &'a Graph,
-    kind: Kind,
+    kind: AnomalyKind,
     rule: R,
     components: Vec<u32>,
     reached: Vec<Reached>,
@@ -125,7 +134,7 @@ impl<R: Rule> Walker<'_, R> {
     /// Returns the shortest cycle through `start`, if it has fewer than `limit` edges.
     fn cycle_through(&mut self, start: Vertex, limit: usize) -> Option<Vec<Arc>> {
         let graph = self.graph;
-        let is_single = self.kind == Kind::GSingle;
+        let is_single = self.kind == AnomalyKind::GSingle;
         let goal = start + usize::from(is_single);
         let component = self.components[start];
         let mut queue = VecDeque::from([(start, 0)]);
@@ -219,11 +228,11 @@ fn classify(graph: &Graph, walk: Vec<Arc>) -> Cycle {
     let has = |kind| arcs.iter().any(|arc| arc.kind == kind);
     let mut neighbours = arcs.iter().zip(arcs.iter().cycle().skip(1));
     let kind = match arcs.iter().filter(|arc| is_anti(arc)).count() {
-        0 if has(Dependency::WriteRead) => Kind::G1c,
-        0 => Kind::G0,
-        1 => Kind::GSingle,
-        _ if neighbours.any(|(one, next)| is_anti(one) && is_anti(next)) => Kind::G2Item,
-        _ => Kind::GNonadjacent,
+        0 if has(Dependency::WriteRead) => AnomalyKind::G1c,
+        0 => AnomalyKind::G0,
+        1 => AnomalyKind::GSingle,
+        _ if neighbours.any(|(one, next)| is_anti(one) && is_anti(next)) => AnomalyKind::G2Item,
+        _ => AnomalyKind::GNonadjacent,
     };
     let order = match (has(Dependency::Realtime), has(Dependency::Process)) {
         (true, _) => Order::Realtime,

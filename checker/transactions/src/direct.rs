@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{History, NONE, State};
-use crate::level::Kind;
+use crate::level::AnomalyKind;
 use crate::report::{Anomaly, Findings, listing};
 use crate::{Assumption, Model, Outcome};
 
@@ -26,7 +26,7 @@ pub(crate) fn check(history: &History, assumptions: &[Assumption], findings: &mu
     }
     if let Some(first) = unwritten.first() {
         let values = listing(unwritten.iter().map(|state| history.describe_version(state.version)));
-        check.report(Kind::GarbageRead, [first.witness], |[reader]| {
+        check.report(AnomalyKind::GarbageRead, [first.witness], |[reader]| {
             format!("T{reader} read a value that nobody wrote; never written: {values}")
         });
     }
@@ -51,7 +51,7 @@ struct View {
 impl Check<'_> {
     fn report<const N: usize>(
         &mut self,
-        kind: Kind,
+        kind: AnomalyKind,
         transactions: [u32; N],
         summary: impl FnOnce([u64; N]) -> String,
     ) {
@@ -66,12 +66,12 @@ impl Check<'_> {
             versions.sort_unstable();
             versions.dedup();
             let values = listing(versions.iter().map(|version| history.describe_version(*version)));
-            self.report(Kind::DuplicateElements, [reader], |[reader]| {
+            self.report(AnomalyKind::DuplicateElements, [reader], |[reader]| {
                 format!("T{reader} read a list that has a value twice; duplicated: {values}")
             });
         }
         if let Some(&(reader, version)) = history.future_reads.first() {
-            self.report(Kind::FutureRead, [reader], |[reader]| {
+            self.report(AnomalyKind::FutureRead, [reader], |[reader]| {
                 format!("T{reader} read {} before it wrote that", history.describe_version(version))
             });
         }
@@ -90,7 +90,7 @@ impl Check<'_> {
             let own = ended(state, Outcome::Aborted).map(|writer| (writer, state.version));
             dirty.push(own.or(inherited));
             if let Some((writer, version)) = own {
-                self.report(Kind::G1a, [state.witness, writer], |[reader, writer]| {
+                self.report(AnomalyKind::G1a, [state.witness, writer], |[reader, writer]| {
                     let write = history.describe_write(version);
                     format!("T{reader} saw T{writer}'s {write}, although T{writer} aborted")
                 });
@@ -98,7 +98,7 @@ impl Check<'_> {
             if let Some(((aborted, version), writer)) =
                 inherited.zip(ended(state, Outcome::Committed))
             {
-                self.report(Kind::DirtyUpdate, [writer, aborted, state.witness], |ids| {
+                self.report(AnomalyKind::DirtyUpdate, [writer, aborted, state.witness], |ids| {
                     let [writer, aborted, _] = ids;
                     let write = history.describe_write(version);
                     format!("T{writer} appended after T{aborted}'s {write}, although that aborted")
@@ -117,7 +117,7 @@ impl Check<'_> {
             let Some(child) = children.get_mut(state.parent as usize) else { continue };
             let rival = std::mem::replace(child, index);
             let Some(other) = history.states.get(rival as usize) else { continue };
-            self.report(Kind::IncompatibleOrder, [state.witness, other.witness], |[second, first]| {
+            self.report(AnomalyKind::IncompatibleOrder, [state.witness, other.witness], |[second, first]| {
                 format!(
                     "T{first} read key {} as a list that starts with {}, and T{second} as one that starts with {}; \
                      reordered or lost: {}, {}",
@@ -160,7 +160,7 @@ impl Check<'_> {
             *first = updater;
             return;
         }
-        self.report(Kind::LostUpdate, [updater, *first], |[second, first]| {
+        self.report(AnomalyKind::LostUpdate, [updater, *first], |[second, first]| {
             format!(
                 "T{first} and T{second} both read {} from key {}, then wrote that key, and committed",
                 history.state_text(state),
@@ -176,13 +176,13 @@ impl Check<'_> {
             && found.is_intermediate
             && found.writer != reader
         {
-            self.report(Kind::G1b, [reader, found.writer], |[reader, writer]| {
+            self.report(AnomalyKind::G1b, [reader, found.writer], |[reader, writer]| {
                 let write = history.describe_write(version);
                 format!("T{reader} saw T{writer}'s {write}, but not its next write to that key")
             });
         }
         if !agrees(history, view, state) {
-            self.report(Kind::Internal, [reader], |[reader]| {
+            self.report(AnomalyKind::Internal, [reader], |[reader]| {
                 let read = view.read.map(|state| format!("read {}", history.state_text(state)));
                 let values = view.written.iter().map(|version| history.value_text(*version));
                 let written = (values.len() > 0).then(|| format!("written {}", listing(values)));

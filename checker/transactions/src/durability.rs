@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::history::{History, NONE, Version};
-use crate::level::Kind;
+use crate::level::AnomalyKind;
 use crate::report::{Anomaly, Findings, listing};
 use crate::{Model, Outcome, Transaction};
 
@@ -22,7 +22,7 @@ pub(crate) fn check(history: &History, findings: &mut Findings) -> u64 {
     }
     lost.sort_unstable();
     if let Some(&(first, reader)) = lost.first() {
-        findings.add_direct(Kind::LostWrite, || {
+        findings.add_direct(AnomalyKind::LostWrite, || {
             let reader = history.head(reader).id;
             let writer = history.head(history.versions[first as usize].writer).id;
             let summary = format!(

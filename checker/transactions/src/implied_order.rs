@@ -9,7 +9,7 @@
 use crate::cycles::{self, Cycle};
 use crate::graph::{Graph, Vertex, vertex};
 use crate::history::History;
-use crate::level::{Kind, Order};
+use crate::level::{AnomalyKind, Order};
 use crate::reach::Reach;
 use crate::register_order::{self, Link, Pair, Visit};
 use crate::report::Findings;
@@ -20,12 +20,12 @@ const ROUNDS_MAX: usize = 6;
 
 /// The history must have no other anomaly. `assumed` is the order that the user's assumptions give.
 pub(crate) fn check(history: &History, level: Level, assumed: &[Pair], findings: &mut Findings) {
-    let kinds = [Kind::GSingle, Kind::GNonadjacent, Kind::G2Item];
+    let kinds = [AnomalyKind::GSingle, AnomalyKind::GNonadjacent, AnomalyKind::G2Item];
     let all = Order::ALL.into_iter().flat_map(|order| kinds.map(|kind| (kind, order)));
     let mut forbidden = all.filter(|(kind, order)| level.forbids(*kind, *order));
     let Some(widest) = forbidden.next_back() else { return };
     // An order of unread appends adds only `ww` edges beside existing paths, which matters only if some cycles are legal.
-    if history.model == Model::ListAppend && widest.0 == Kind::G2Item {
+    if history.model == Model::ListAppend && widest.0 == AnomalyKind::G2Item {
         return;
     }
     let inference = Inference { history, keys: register_order::visits(history), assumed };
@@ -45,7 +45,7 @@ struct Inference<'a> {
 
 impl Inference<'_> {
     /// Returns a cycle that follows if those of this kind and the worse ones are forbidden, with the order of versions.
-    fn cycle(&self, kind: Kind, order: Order) -> Option<(Cycle, Vec<Pair>)> {
+    fn cycle(&self, kind: AnomalyKind, order: Order) -> Option<(Cycle, Vec<Pair>)> {
         let mut pairs = self.assumed.to_vec();
         for visits in &self.keys {
             register_order::by_updates(visits, &mut pairs);
@@ -108,8 +108,8 @@ impl Inference<'_> {
     }
 
     /// A version is older than those that are written or read by the transactions to which its writer leads.
-    fn by_paths(&self, graph: &Graph, kind: Kind, order: Order, pairs: &mut Vec<Pair>) {
-        let has_bit = kind != Kind::G2Item;
+    fn by_paths(&self, graph: &Graph, kind: AnomalyKind, order: Order, pairs: &mut Vec<Pair>) {
+        let has_bit = kind != AnomalyKind::G2Item;
         let time = |index| {
             let head = self.history.head(index);
             head.call.unwrap_or(head.end)
@@ -125,7 +125,8 @@ impl Inference<'_> {
             };
             // The other order would close the path: to a writer with `ww`, and to a reader with `rw`. Where only
             // neighbouring `rw` edges are allowed, the latter path must neither begin nor end with one.
-            let (before_write, before_read) = (writers(false), writers(kind == Kind::GNonadjacent));
+            let (before_write, before_read) =
+                (writers(false), writers(kind == AnomalyKind::GNonadjacent));
             for visit in visits {
                 let mut add = |writers, bit, newer| {
                     let earlier = reach.nearest(writers, vertex(visit.index, bit));

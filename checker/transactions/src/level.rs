@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 /// A kind of anomaly. Those that are easiest to understand come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub(crate) enum AnomalyKind {
     GarbageRead,
     DuplicateElements,
     LostWrite,
@@ -24,29 +24,34 @@ pub(crate) enum Kind {
     G2Item,
 }
 
-impl Kind {
-    pub(crate) const CYCLES: [Kind; 5] =
-        [Kind::G0, Kind::G1c, Kind::GSingle, Kind::GNonadjacent, Kind::G2Item];
+impl AnomalyKind {
+    pub(crate) const CYCLES: [AnomalyKind; 5] = [
+        AnomalyKind::G0,
+        AnomalyKind::G1c,
+        AnomalyKind::GSingle,
+        AnomalyKind::GNonadjacent,
+        AnomalyKind::G2Item,
+    ];
 
     /// Returns Elle's name, and a description in plain words.
     pub(crate) fn names(self) -> (&'static str, &'static str) {
         match self {
-            Kind::GarbageRead => ("garbage-read", "a value that was never written"),
-            Kind::DuplicateElements => ("duplicate-elements", "a duplicated append"),
-            Kind::LostWrite => ("lost-write", "an acknowledged write is gone"),
-            Kind::G1a => ("G1a", "aborted read"),
-            Kind::DirtyUpdate => ("dirty-update", "an append on top of an aborted one"),
-            Kind::G1b => ("G1b", "intermediate read"),
-            Kind::FutureRead => ("future-read", "a read of its own later write"),
-            Kind::LostUpdate => ("lost-update", "two updates of one version"),
-            Kind::IncompatibleOrder => ("incompatible-order", "reads that disagree"),
-            Kind::CyclicVersions => ("cyclic-versions", "versions without an order"),
-            Kind::Internal => ("internal", "a transaction contradicts itself"),
-            Kind::G0 => ("G0", "write cycle"),
-            Kind::G1c => ("G1c", "cyclic information flow"),
-            Kind::GSingle => ("G-single-item", "read skew"),
-            Kind::GNonadjacent => ("G-nonadjacent-item", "long fork"),
-            Kind::G2Item => ("G2-item", "write skew"),
+            AnomalyKind::GarbageRead => ("garbage-read", "a value that was never written"),
+            AnomalyKind::DuplicateElements => ("duplicate-elements", "a duplicated append"),
+            AnomalyKind::LostWrite => ("lost-write", "an acknowledged write is gone"),
+            AnomalyKind::G1a => ("G1a", "aborted read"),
+            AnomalyKind::DirtyUpdate => ("dirty-update", "an append on top of an aborted one"),
+            AnomalyKind::G1b => ("G1b", "intermediate read"),
+            AnomalyKind::FutureRead => ("future-read", "a read of its own later write"),
+            AnomalyKind::LostUpdate => ("lost-update", "two updates of one version"),
+            AnomalyKind::IncompatibleOrder => ("incompatible-order", "reads that disagree"),
+            AnomalyKind::CyclicVersions => ("cyclic-versions", "versions without an order"),
+            AnomalyKind::Internal => ("internal", "a transaction contradicts itself"),
+            AnomalyKind::G0 => ("G0", "write cycle"),
+            AnomalyKind::G1c => ("G1c", "cyclic information flow"),
+            AnomalyKind::GSingle => ("G-single-item", "read skew"),
+            AnomalyKind::GNonadjacent => ("G-nonadjacent-item", "long fork"),
+            AnomalyKind::G2Item => ("G2-item", "write skew"),
         }
     }
 }
@@ -103,24 +108,24 @@ impl Base {
             && (self, weaker) != (Base::RepeatableRead, Base::SnapshotIsolation)
     }
 
-    fn forbids(self, kind: Kind) -> bool {
+    fn forbids(self, kind: AnomalyKind) -> bool {
         self.implies(match kind {
-            Kind::GarbageRead
-            | Kind::DuplicateElements
-            | Kind::LostWrite
-            | Kind::CyclicVersions
-            | Kind::G0 => Base::ReadUncommitted,
-            Kind::G1a
-            | Kind::DirtyUpdate
-            | Kind::G1b
-            | Kind::FutureRead
-            | Kind::IncompatibleOrder
-            | Kind::G1c => Base::ReadCommitted,
-            Kind::LostUpdate => Base::CursorStability,
-            Kind::GSingle => Base::ConsistentView,
-            Kind::GNonadjacent if self == Base::RepeatableRead => Base::RepeatableRead,
-            Kind::GNonadjacent | Kind::Internal => Base::SnapshotIsolation,
-            Kind::G2Item => Base::RepeatableRead,
+            AnomalyKind::GarbageRead
+            | AnomalyKind::DuplicateElements
+            | AnomalyKind::LostWrite
+            | AnomalyKind::CyclicVersions
+            | AnomalyKind::G0 => Base::ReadUncommitted,
+            AnomalyKind::G1a
+            | AnomalyKind::DirtyUpdate
+            | AnomalyKind::G1b
+            | AnomalyKind::FutureRead
+            | AnomalyKind::IncompatibleOrder
+            | AnomalyKind::G1c => Base::ReadCommitted,
+            AnomalyKind::LostUpdate => Base::CursorStability,
+            AnomalyKind::GSingle => Base::ConsistentView,
+            AnomalyKind::GNonadjacent if self == Base::RepeatableRead => Base::RepeatableRead,
+            AnomalyKind::GNonadjacent | AnomalyKind::Internal => Base::SnapshotIsolation,
+            AnomalyKind::G2Item => Base::RepeatableRead,
         })
     }
 }
@@ -143,15 +148,15 @@ impl Level {
 
     /// Returns whether a read may miss a transaction that had committed before it began.
     pub fn allows_stale_reads(self) -> bool {
-        !self.forbids(Kind::GSingle, Order::Realtime)
+        !self.forbids(AnomalyKind::GSingle, Order::Realtime)
     }
 
-    pub(crate) fn forbids(self, kind: Kind, order: Order) -> bool {
+    pub(crate) fn forbids(self, kind: AnomalyKind, order: Order) -> bool {
         order <= self.order && self.base.forbids(kind)
     }
 
     /// Returns the weakest of the levels in common use that forbid an anomaly.
-    pub(crate) fn weakest_against(kind: Kind, order: Order) -> Vec<Level> {
+    pub(crate) fn weakest_against(kind: AnomalyKind, order: Order) -> Vec<Level> {
         let rare = [Base::CursorStability, Base::ConsistentView, Base::RepeatableRead];
         let against = Level::all()
             .filter(|level| level.order == order && level.base.forbids(kind))

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use crate::graph::{Builder, Dependency, vertex};
 use crate::history::{History, NONE};
-use crate::level::Kind;
+use crate::level::AnomalyKind;
 use crate::report::{Anomaly, Findings, listing};
 use crate::{Model, Outcome, Transaction};
 
@@ -227,7 +227,7 @@ fn cyclic_keys(history: &History, pairs: &[Pair], findings: &mut Findings) -> Ve
     for Pair { versions: (older, _), .. } in on_cycles.clone() {
         let key = history.versions[*older as usize].key;
         is_cyclic[key as usize] = true;
-        findings.add_direct(Kind::CyclicVersions, || {
+        findings.add_direct(AnomalyKind::CyclicVersions, || {
             let related = on_cycles.clone().filter(|Pair { versions: (other, _), .. }| {
                 other == older
                     || component(*older) != NONE && component(*other) == component(*older)

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::Level;
-use crate::level::{Kind, Order};
+use crate::level::{AnomalyKind, Order};
 
 /// The result of a check.
 #[derive(Clone, Debug, Default)]
@@ -94,7 +94,7 @@ pub fn listing(items: impl IntoIterator<Item = String>) -> String {
 /// Keeps the first anomaly of each kind that a level forbids.
 pub(crate) struct Findings {
     level: Level,
-    found: BTreeMap<(Order, Kind), Anomaly>,
+    found: BTreeMap<(Order, AnomalyKind), Anomaly>,
 }
 
 impl Findings {
@@ -102,13 +102,18 @@ impl Findings {
         Findings { level, found: BTreeMap::new() }
     }
 
-    pub(crate) fn add(&mut self, kind: Kind, order: Order, describe: impl FnOnce() -> Anomaly) {
+    pub(crate) fn add(
+        &mut self,
+        kind: AnomalyKind,
+        order: Order,
+        describe: impl FnOnce() -> Anomaly,
+    ) {
         if !self.level.forbids(kind, order) {
             return;
         }
         self.found.entry((order, kind)).or_insert_with(|| {
             let (name, meaning) = kind.names();
-            let is_stale_read = kind == Kind::GSingle && order != Order::None;
+            let is_stale_read = kind == AnomalyKind::GSingle && order != Order::None;
             Anomaly {
                 name: format!("{name}{}", order.suffix()),
                 meaning: if is_stale_read { "stale read" } else { meaning },
@@ -119,7 +124,7 @@ impl Findings {
     }
 
     /// Adds an anomaly that is no cycle of transactions.
-    pub(crate) fn add_direct(&mut self, kind: Kind, describe: impl FnOnce() -> Anomaly) {
+    pub(crate) fn add_direct(&mut self, kind: AnomalyKind, describe: impl FnOnce() -> Anomaly) {
         self.add(kind, Order::None, describe);
     }
 

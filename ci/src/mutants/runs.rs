@@ -25,7 +25,7 @@ struct Plan {
 
 /// The result of one run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-struct Run {
+struct MutantRun {
     /// The failed check, or the harness error. `None` for a pass, and for an unknown verdict.
     failure: Option<String>,
     hash: String,
@@ -81,8 +81,8 @@ impl fmt::Display for Outcome {
 /// The plans of all swarms for some seeds, each with its run without a mutant.
 pub(super) struct Pool<'a> {
     program: &'a Path,
-    journal: Journal<Run>,
-    clean: Vec<(Plan, Run)>,
+    journal: Journal<MutantRun>,
+    clean: Vec<(Plan, MutantRun)>,
 }
 
 impl<'a> Pool<'a> {
@@ -112,13 +112,13 @@ impl<'a> Pool<'a> {
         test(id, &self.clean, runs_max, |plan, limit| self.run(plan, Some(id), limit))
     }
 
-    fn run(&self, plan: &Plan, mutant: Option<usize>, limit: u64) -> Result<Run, String> {
+    fn run(&self, plan: &Plan, mutant: Option<usize>, limit: u64) -> Result<MutantRun, String> {
         self.journal.get(&format!("{} {:016x} {mutant:?}", plan.name, hash(&plan.json)), || {
             let mut command = limited::command(self.program, mutant, limit);
             // The child's own limit is on elapsed time, and must not come first.
             command.args(["child", "--seconds", "86400"]);
             let (output, seconds) = limited::output(&mut command, &plan.json)?;
-            Ok(Run {
+            Ok(MutantRun {
                 seconds,
                 ..parse(&serde_json::from_slice(&output.stdout).unwrap_or_default())
             })
@@ -126,13 +126,13 @@ impl<'a> Pool<'a> {
     }
 }
 
-fn parse(result: &Value) -> Run {
+fn parse(result: &Value) -> MutantRun {
     let verdict = &result["judged"]["verdict"];
     let failure = [&verdict["check"], &verdict["checker"], &result["harness"]["reason"]];
     let failure = failure.iter().find_map(|it| it.as_str()).unwrap_or("an abort or a hang");
     let has = |probe: &str| !verdict["probes"][probe].is_null();
     let probes = verdict["probes"].as_object().into_iter().flat_map(|it| it.keys());
-    Run {
+    MutantRun {
         failure: (verdict["verdict"] != "pass" && verdict["verdict"] != "unknown")
             .then(|| failure.to_owned()),
         is_masked: has("mutant masked") && !has("mutant decided"),
@@ -146,9 +146,9 @@ fn parse(result: &Value) -> Run {
 /// same byte for byte, so those plans are left out.
 fn test(
     id: usize,
-    clean: &[(Plan, Run)],
+    clean: &[(Plan, MutantRun)],
     runs_max: usize,
-    run: impl Fn(&Plan, u64) -> Result<Run, String>,
+    run: impl Fn(&Plan, u64) -> Result<MutantRun, String>,
 ) -> Result<Outcome, String> {
     let passing = || clean.iter().filter(|(_, run)| run.failure.is_none());
     let is_reached = passing().any(|(_, run)| run.sites.contains_key(&id));
@@ -160,7 +160,8 @@ fn test(
     let mut outcome =
         Outcome { class, runs: 0, touching: touching.len(), plan: None, failure: None };
     for (plan, clean) in touching.into_iter().take(runs_max) {
-        let Run { failure, hash, is_masked, .. } = run(plan, limited::hang_seconds(clean.seconds))?;
+        let MutantRun { failure, hash, is_masked, .. } =
+            run(plan, limited::hang_seconds(clean.seconds))?;
         outcome.runs += 1;
         if failure.is_some() {
             let plan = Some(plan.name.clone());
@@ -182,7 +183,7 @@ mod tests {
 
     use super::*;
 
-    fn result(verdict: &str, hash: &str, probes: Value) -> Run {
+    fn result(verdict: &str, hash: &str, probes: Value) -> MutantRun {
         parse(&json!({ "judged": { "verdict": {
             "verdict": verdict, "check": "raft.one_leader", "trace_hash": hash, "probes": probes,
         }}}))

@@ -20,7 +20,7 @@ pub(super) struct Binary {
 }
 
 #[derive(Clone, Serialize, Deserialize)]
-struct Run {
+struct UnitTestRun {
     has_passed: bool,
     seconds: f64,
     /// The mutants that would have had a different value.
@@ -31,11 +31,11 @@ struct Test {
     /// An index into `UnitTests::binaries`.
     binary: usize,
     name: String,
-    clean: Run,
+    clean: UnitTestRun,
 }
 
 pub(super) struct UnitTests<'a> {
-    binaries: Vec<(&'a Binary, Journal<Run>)>,
+    binaries: Vec<(&'a Binary, Journal<UnitTestRun>)>,
     /// The tests that pass without a mutant, the quickest first.
     tests: Vec<Test>,
 }
@@ -95,7 +95,7 @@ impl<'a> UnitTests<'a> {
         name: &str,
         mutant: Option<usize>,
         limit: u64,
-    ) -> Result<Run, String> {
+    ) -> Result<UnitTestRun, String> {
         let (Binary { program, directory }, journal) = &self.binaries[binary];
         journal.get(&format!("{name} {mutant:?}"), || {
             let mut command = limited::command(program, mutant, limit);
@@ -108,7 +108,7 @@ impl<'a> UnitTests<'a> {
             let mut sites = limited::sites(String::from_utf8_lossy(&output.stderr).lines());
             sites.retain(|_, differs| *differs);
             let touched = sites.into_keys().collect();
-            Ok(Run { has_passed: output.status.success(), seconds, touched })
+            Ok(UnitTestRun { has_passed: output.status.success(), seconds, touched })
         })
     }
 }
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn only_the_touching_tests_that_fit_the_time_are_run() {
         let tests = [("other", 0), ("weak", 1), ("strong", 1)].map(|(name, id)| {
-            let clean = Run { has_passed: true, seconds: 1.0, touched: vec![id] };
+            let clean = UnitTestRun { has_passed: true, seconds: 1.0, touched: vec![id] };
             Test { binary: 0, name: name.into(), clean }
         });
         let tested = |seconds| test(1, &tests, seconds, |it| Ok(it.name == "weak")).unwrap();

@@ -24,7 +24,7 @@ use crate::verdict::{self, NOT_CHECKED, TimelineEvent, Verdict};
 /// The page's data other than the history and the faults. The timeline is flattened into it, so a new timeline field
 /// needs no change here.
 #[derive(Serialize)]
-struct Run<'a> {
+struct RunData<'a> {
     #[serde(flatten)]
     timeline: &'a Timeline,
     probes: BTreeMap<&'a str, u64>,
@@ -104,10 +104,10 @@ fn run<'a>(
     verdict: &'a Verdict,
     timeline: &'a Timeline,
     commands: &'a Commands,
-) -> Run<'a> {
+) -> RunData<'a> {
     let gaps = || checked::gaps(verdict);
     let omissions = verdict.notes.iter().filter(|note| note.checker == NOT_CHECKED);
-    Run {
+    RunData {
         timeline,
         probes: verdict.probes.iter().map(|(id, hits)| (probes::name(id), *hits)).collect(),
         courses: courses(verdict, timeline, history),
@@ -153,7 +153,7 @@ fn fault(span: &FaultSpan) -> Fault<'_> {
         name: &span.name,
         family: DirectedTest::with_id(span.id)
             .map_or(row.map(|(family, _)| family.name), |_| Some("directed")),
-        meanwhile: match row.map(|(_, kind)| kind.meanwhile) {
+        meanwhile: match row.map(|(_, kind)| kind.process_state) {
             None | Some(table::ProcessState::Running) => Meanwhile::Running,
             Some(table::ProcessState::Frozen) => Meanwhile::Frozen,
             Some(table::ProcessState::Down) => Meanwhile::Down,

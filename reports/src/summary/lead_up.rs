@@ -19,7 +19,7 @@ const REASON_CHARS: usize = 120;
 
 /// A kind of event. The discriminant is both its priority and the maximum number of such events in the timeline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum LeadUpKind {
     Evidence = 4,
     Fault = 3,
     Stop = 2,
@@ -29,7 +29,7 @@ enum Kind {
 /// An event that may be included in the timeline.
 #[derive(Debug)]
 struct Candidate {
-    kind: Kind,
+    kind: LeadUpKind,
     moment: TimelineEvent,
     /// The time from the end of the event to the start of the evidence (ns), or 0 if it ended later.
     before_ns: u64,
@@ -52,21 +52,27 @@ pub fn course(finding: &Finding, timeline: &Timeline, records: &[Record]) -> Vec
     };
     let mut all: Vec<Candidate> = Vec::new();
     all.extend(evidence.iter().map(|record| {
-        let mut picked = candidate(Kind::Evidence, record.call_ns, from_ns, operation(record));
+        let mut picked =
+            candidate(LeadUpKind::Evidence, record.call_ns, from_ns, operation(record));
         picked.moment.record = Some(record.id);
         picked
     }));
     all.extend(timeline.faults_without_switches().map(|span| {
-        candidate(Kind::Fault, span.start_ns, span.end_ns.unwrap_or(span.start_ns), fault(span))
+        candidate(
+            LeadUpKind::Fault,
+            span.start_ns,
+            span.end_ns.unwrap_or(span.start_ns),
+            fault(span),
+        )
     }));
     all.extend(timeline.leaders.iter().map(|leader| {
         let words = format!("m{} leads term {}", leader.member, leader.term);
-        candidate(Kind::Election, leader.at_ns, leader.at_ns, words)
+        candidate(LeadUpKind::Election, leader.at_ns, leader.at_ns, words)
     }));
     all.extend(timeline.stops.iter().map(|stop| {
         let reason: String = stop.reason.chars().take(REASON_CHARS).collect();
         let words = format!("m{} stops: {}", stop.member, reason.lines().next().unwrap_or(""));
-        candidate(Kind::Stop, stop.at_ns, stop.at_ns, words)
+        candidate(LeadUpKind::Stop, stop.at_ns, stop.at_ns, words)
     }));
     all.retain(|one| one.moment.at_ns <= until_ns);
     chosen(all)
@@ -81,7 +87,7 @@ fn chosen(mut all: Vec<Candidate>) -> Vec<TimelineEvent> {
         let is_early = one.before_ns > 0;
         let limit = if is_early { LINES_ENOUGH } else { LINES_MAX };
         // One election before the evidence is enough to identify the leader. Allow a second one during the evidence.
-        let most = one.kind as usize + usize::from(one.kind == Kind::Election && !is_early);
+        let most = one.kind as usize + usize::from(one.kind == LeadUpKind::Election && !is_early);
         if picked.len() < limit && alike < most {
             picked.push(one);
         }

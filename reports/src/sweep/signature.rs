@@ -101,7 +101,7 @@ fn class(action: &str) -> &str {
         "clock" => "clock fault",
         "process" | "disk" if kind.damages => "damage",
         "disk" => "disk fault",
-        "process" if kind.meanwhile == ProcessState::Down => "crash",
+        "process" if kind.process_state == ProcessState::Down => "crash",
         "process" => "stall",
         _ => action,
     }

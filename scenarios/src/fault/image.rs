@@ -42,7 +42,7 @@ const DEFAULTS: Kind = Kind {
     effect: "the member restarted on the modified disk",
     targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
     damages: true,
-    meanwhile: ProcessState::Down,
+    process_state: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     only_simulated: Some("real processes use the host's disk"),
     ..Kind::DEFAULTS

@@ -35,7 +35,7 @@ pub struct Kind {
     /// Whether the fault corrupts or loses synced data. The *fault budget* limits such damage to a minority of members.
     pub damages: bool,
     /// The state of the target's process while the fault is active.
-    pub meanwhile: ProcessState,
+    pub process_state: ProcessState,
     /// The fault's impact on availability.
     pub hinders: FaultImpact,
     /// The reason why the fault cannot be injected into real processes, or `None` if it can.
@@ -63,7 +63,7 @@ impl Kind {
         targets: ANY_RUNNING,
         usual_target: Group::Any,
         damages: false,
-        meanwhile: ProcessState::Running,
+        process_state: ProcessState::Running,
         hinders: FaultImpact::Group,
         only_simulated: None,
         is_abrupt: false,
@@ -83,7 +83,7 @@ impl Kind {
             targets: declaration.targets,
             usual_target: declaration.default_target,
             damages: declaration.damages,
-            meanwhile: declaration.process_state,
+            process_state: declaration.process_state,
             hinders: declaration.impact,
             only_simulated: declaration.only_simulated,
             is_abrupt: declaration.is_abrupt,

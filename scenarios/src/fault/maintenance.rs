@@ -112,7 +112,7 @@ const INSTANT: Kind = Kind {
 /// Defaults for actions that keep the members down for the fault's duration.
 const DOWNTIME: Kind = Kind {
     effect: "the members restarted",
-    meanwhile: ProcessState::Down,
+    process_state: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 10, 3 * SECOND)),
     ..INSTANT
 };

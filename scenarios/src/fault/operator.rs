@@ -150,7 +150,7 @@ const REPLACEMENT: Kind = Kind {
     effect: "the new member started",
     targets: Targets { needs_peers: true, ..ANY_RUNNING },
     damages: true,
-    meanwhile: ProcessState::Down,
+    process_state: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     only_simulated: Some("real processes use the host's disk"),
     ..Kind::DEFAULTS
@@ -179,7 +179,7 @@ static MOVE_MEMBER: Kind = Kind {
     about: "Updates a member's peer URL to a new port, and restarts the member there. A member moves at most once.",
     effect: "the member served requests again",
     targets: Targets { needs_peers: true, ..ANY_RUNNING },
-    meanwhile: ProcessState::Down,
+    process_state: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     needs: &[Need::OneHistory, Need::StartedMembers],
     read: |_| Ok(OperatorAction::MoveMember.into()),

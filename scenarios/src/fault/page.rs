@@ -33,7 +33,7 @@ Every fault needs a `kind`, and accepts these keys:
 pub fn page() -> String {
     let mut page = HEAD.to_owned();
     let groups = ["m1", "m2"].into_iter().chain(Group::WORDS).map(code).collect::<Vec<_>>();
-    let triggers = Trigger::words().into_iter().map(code).collect::<Vec<_>>();
+    let triggers = Trigger::WORDS.into_iter().map(code).collect::<Vec<_>>();
     write!(
         page,
         "\nGroups: {}. `struck` means the members that the previous step, or the awaited fault, affected. \

@@ -147,7 +147,7 @@ static KILL: Kind = Kind {
     is_abrupt: true,
     about: "Kills the processes and restarts them when the fault ends. The page cache survives; connections reset.",
     effect: "the member served requests again",
-    meanwhile: ProcessState::Down,
+    process_state: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     read: |_| Ok(ProcessFault::Kill.into()),
     ..Kind::DEFAULTS
@@ -157,7 +157,7 @@ static KILL: Kind = Kind {
 const POWER: Kind = Kind {
     effect: "unsynced data was lost or torn",
     targets: Targets { strikes_stopped: true, ..ANY_RUNNING },
-    meanwhile: ProcessState::Down,
+    process_state: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 5 * SECOND)),
     only_simulated: Some("the host cannot be made to lose power or unsynced data"),
     ..Kind::DEFAULTS
@@ -210,7 +210,7 @@ static CRASH_LOOP: Kind = Kind {
     is_abrupt: true,
     about: "Kills the processes repeatedly, at most `up` after each start, and restarts them after `down`.",
     effect: "a restarted process was killed again",
-    meanwhile: ProcessState::Down,
+    process_state: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(SECOND, 5 * SECOND)),
     read: |keys| {
         let up_ns = keys.draw_above_zero("up", Draw::between(MILLISECOND, 300 * MILLISECOND))?;
@@ -225,7 +225,7 @@ static STOP: Kind = Kind {
     is_abrupt: true,
     about: "Stops the processes gracefully, and restarts them when the fault ends.",
     effect: "the member stopped and later served requests again",
-    meanwhile: ProcessState::Down,
+    process_state: ProcessState::Down,
     lasts: Lasts::Range(Draw::between(2 * SECOND, 6 * SECOND)),
     read: |_| Ok(ProcessFault::Stop.into()),
     ..Kind::DEFAULTS
@@ -251,7 +251,7 @@ static PAUSE: Kind = Kind {
     is_abrupt: true,
     about: "Pauses the processes, like SIGSTOP.",
     effect: "a timer expired on another member or on a client",
-    meanwhile: ProcessState::Frozen,
+    process_state: ProcessState::Frozen,
     lasts: Lasts::Range(Draw::between(SECOND / 2, 4 * SECOND)),
     read: |_| Ok(ProcessFault::Pause.into()),
     ..Kind::DEFAULTS
@@ -270,7 +270,7 @@ static CRASH_AT: Kind = Kind {
     word: "crash_at",
     about: "Crashes the first target member that reaches `probe`, once, and restarts it after `down`.",
     effect: "the probe was reached",
-    meanwhile: ProcessState::Down,
+    process_state: ProcessState::Down,
     lasts: Lasts::UntilNext,
     read: |keys| {
         let words = [("kill", Crash::Kill), ("power_loss", Crash::PowerLoss)];

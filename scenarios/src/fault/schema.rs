@@ -39,7 +39,7 @@ pub(crate) fn definitions() -> Map<String, Json> {
 
 /// Returns the schema of a trigger. Fixed names are enums, so that editors can complete them; the rest are patterns.
 fn trigger() -> Json {
-    let words = Trigger::words().into_iter().map(|word| match word.split_once(':') {
+    let words = Trigger::WORDS.into_iter().map(|word| match word.split_once(':') {
         None => json!({ "enum": [word] }),
         Some(("state", _)) => {
             json!({ "enum": MemberState::ALL.map(|it| format!("state:{}", it.1)) })

@@ -26,8 +26,8 @@ pub enum Trigger {
 }
 
 impl Trigger {
-    /// The syntax of every trigger but `state:NAME`. The length is part of the released type, so it cannot grow.
-    pub const WORDS: [&'static str; 8] = [
+    /// The syntax of every trigger.
+    pub const WORDS: [&'static str; 9] = [
         "leader_elected",
         "snapshot_sent",
         "compaction",
@@ -36,12 +36,8 @@ impl Trigger {
         "probe:NAME",
         "revision:N",
         "fault:NAME",
+        "state:NAME",
     ];
-
-    /// Returns the syntax of every trigger.
-    pub fn words() -> Vec<&'static str> {
-        [&Trigger::WORDS[..], &["state:NAME"]].concat()
-    }
 
     /// Returns the key that holds the fault's trigger. `after_fault = "NAME"` is equivalent to `after = "fault:NAME"`.
     pub(super) fn key(section: &Section<'_>) -> &'static str {
@@ -62,7 +58,7 @@ impl Trigger {
         let Some(found) = section.string("after")? else { return Ok(None) };
         let Ok(mut trigger) = found.value.parse::<Trigger>() else {
             let Some(value) = found.value.strip_prefix("state:") else {
-                return Err(section.unknown_word("trigger", &found, &Trigger::words()));
+                return Err(section.unknown_word("trigger", &found, &Trigger::WORDS));
             };
             let states = MemberState::ALL.map(|(_, word, _)| word);
             return Err(section.unknown_word(

@@ -4,7 +4,7 @@
 
 use serde_json::{Map, Value, json};
 
-use super::{Plan, VERSION};
+use super::{Plan, TEST_OPTIONS, VERSION};
 use crate::settings::{
     ClusterSettings, DiskSettings, Floor, LimitSettings, NetworkSettings, ServiceSettings, Traffic,
 };
@@ -16,7 +16,8 @@ pub const SAVED_VERSION: u32 = 2;
 pub const SAVED_BYTES_MAX: usize = 50_000;
 
 /// The keys that come first in the text. The others follow in alphabetical order.
-const FIRST: [&str; 6] = ["version", "scenario", "title", "seed", "members", "duration_ns"];
+const FIRST: [&str; 7] =
+    ["version", TEST_OPTIONS, "scenario", "title", "seed", "members", "duration_ns"];
 
 /// Returns the default settings as JSON. A setting whose default is a range gets the low end.
 fn defaults() -> Value {
@@ -37,8 +38,14 @@ fn defaults() -> Value {
 impl Plan {
     /// Formats the plan as version 2, with one line for each section, fault and operation.
     pub fn print_saved(&self) -> String {
+        self.print_saved_with(None)
+    }
+
+    /// Like [`Plan::print_saved`], with the options of the test that the plan belongs to.
+    pub fn print_saved_with(&self, test_options: Option<Value>) -> String {
         let whole = json!(Plan { version: SAVED_VERSION, tape: None, ..self.clone() });
-        let Value::Object(patch) = diff(&defaults(), &whole) else { unreachable!("a struct") };
+        let Value::Object(mut patch) = diff(&defaults(), &whole) else { unreachable!("a struct") };
+        patch.extend(test_options.map(|options| (TEST_OPTIONS.to_owned(), options)));
         let mut entries: Vec<(&String, &Value)> = patch.iter().collect();
         entries.sort_by_key(|(key, _)| {
             (FIRST.iter().position(|first| first == key).unwrap_or(FIRST.len()), *key)

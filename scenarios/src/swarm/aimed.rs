@@ -81,7 +81,7 @@ impl Swarm {
             let kind = abrupt[random.between(0, abrupt.len() as u64 - 1) as usize];
             let second = waiting(kind, 2 * FIRST_ORDINAL + ordinal, Trigger::Fault(name.clone()));
             let (at, delay) = (Draw::exactly(0), SOON[random.between(0, 1) as usize]);
-            let leaves_target = first.fault.kind().meanwhile != ProcessState::Down;
+            let leaves_target = first.fault.kind().process_state != ProcessState::Down;
             rules.push(FaultRule { name: Some(name), ..first });
             rules.extend(second.map(|it| {
                 let is_gone = it.target == Target::Group(Group::Struck)

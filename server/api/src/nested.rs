@@ -26,12 +26,12 @@ struct Level {
 
 #[derive(Clone, PartialEq, Message)]
 struct Op {
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4")]
-    kind: Option<Kind>,
+    #[prost(oneof = "OpKind", tags = "1, 2, 3, 4")]
+    kind: Option<OpKind>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
-enum Kind {
+enum OpKind {
     #[prost(message, tag = "1")]
     Range(RangeRequest),
     #[prost(message, tag = "2")]
@@ -92,10 +92,10 @@ fn by_level(bytes: Bytes, depth_left: usize) -> Result<TxnRequest, Status> {
     let op = |Op { kind }| {
         let request = match kind {
             None => None,
-            Some(Kind::Range(range)) => Some(Request::RequestRange(range)),
-            Some(Kind::Put(put)) => Some(Request::RequestPut(put)),
-            Some(Kind::DeleteRange(delete)) => Some(Request::RequestDeleteRange(delete)),
-            Some(Kind::Txn(nested)) => Some(Request::RequestTxn(by_level(nested, depth_left)?)),
+            Some(OpKind::Range(range)) => Some(Request::RequestRange(range)),
+            Some(OpKind::Put(put)) => Some(Request::RequestPut(put)),
+            Some(OpKind::DeleteRange(delete)) => Some(Request::RequestDeleteRange(delete)),
+            Some(OpKind::Txn(nested)) => Some(Request::RequestTxn(by_level(nested, depth_left)?)),
         };
         Ok::<_, Status>(RequestOp { request })
     };

@@ -73,7 +73,7 @@ impl QueueView {
 
 /// An error of a lock or an election.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
-enum Failure {
+enum QueueError {
     #[error("{}", .0.code_and_text().1)]
     Refused(Refusal),
     #[error("mutex: session is expired")]
@@ -86,27 +86,27 @@ enum Failure {
     MissingLeader,
 }
 
-impl From<Refusal> for Failure {
-    fn from(refusal: Refusal) -> Failure {
-        Failure::Refused(refusal)
+impl From<Refusal> for QueueError {
+    fn from(refusal: Refusal) -> QueueError {
+        QueueError::Refused(refusal)
     }
 }
 
-impl From<NodeError> for Failure {
-    fn from(error: NodeError) -> Failure {
-        Failure::Refused(error.into())
+impl From<NodeError> for QueueError {
+    fn from(error: NodeError) -> QueueError {
+        QueueError::Refused(error.into())
     }
 }
 
-impl From<Rejected> for Failure {
-    fn from(rejected: Rejected) -> Failure {
-        Failure::Refused(rejected.into())
+impl From<Rejected> for QueueError {
+    fn from(rejected: Rejected) -> QueueError {
+        QueueError::Refused(rejected.into())
     }
 }
 
-impl From<Failure> for Status {
+impl From<QueueError> for Status {
     /// etcd implements these services with an internal client, whose errors lose their original gRPC codes.
-    fn from(failure: Failure) -> Status {
+    fn from(failure: QueueError) -> Status {
         Status::unknown(failure.to_string())
     }
 }

@@ -52,7 +52,7 @@ impl Entry {
 
 /// A failed request to the discovery service, with a message for the operator.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Failure {
+pub(super) enum RegistryError {
     /// A transient failure; a retry may succeed.
     Transient(String),
     /// A permanent failure that the operator must fix.
@@ -64,11 +64,11 @@ pub(super) trait Registry {
     /// Returns the key that holds the initial cluster size.
     fn size_key(&self) -> String;
     /// Reads the value of the size key, if it exists.
-    async fn size(&mut self) -> Result<Option<String>, Failure>;
+    async fn size(&mut self) -> Result<Option<String>, RegistryError>;
     /// Reads all registrations, oldest first.
-    async fn entries(&mut self) -> Result<Vec<Entry>, Failure>;
+    async fn entries(&mut self) -> Result<Vec<Entry>, RegistryError>;
     /// Registers a member. An existing registration keeps its position in the order.
-    async fn register(&mut self, own: &Entry) -> Result<(), Failure>;
+    async fn register(&mut self, own: &Entry) -> Result<(), RegistryError>;
 }
 
 /// The member's next action after polling the service.
@@ -104,8 +104,8 @@ pub(super) async fn register_and_wait(
                 (waits, failures) = (waits + 1, 0);
                 pause(waits, WAITING_PAUSE_MAX)
             }
-            Err(Failure::Permanent(why)) => return Err(why),
-            Err(Failure::Transient(why)) => {
+            Err(RegistryError::Permanent(why)) => return Err(why),
+            Err(RegistryError::Transient(why)) => {
                 failures += 1;
                 if failures == FAILURES_MAX {
                     let remedy =
@@ -129,15 +129,16 @@ async fn round(
     registry: &mut impl Registry,
     own: &Entry,
     has_registered: &mut bool,
-) -> Result<Step, Failure> {
+) -> Result<Step, RegistryError> {
     let key = registry.size_key();
-    let lasting =
-        |what| Failure::Permanent(format!("{key} {what}: set it to the initial cluster size"));
+    let lasting = |what| {
+        RegistryError::Permanent(format!("{key} {what}: set it to the initial cluster size"))
+    };
     let size = registry.size().await?.ok_or_else(|| lasting("does not exist".to_owned()))?;
     let count = size.parse().ok().filter(|count| *count > 0);
     let size = count.ok_or_else(|| lasting(format!("has the invalid value {size:?}")))?;
     let entries = registry.entries().await?;
-    let step = next_step(&entries, size, own, *has_registered).map_err(Failure::Permanent)?;
+    let step = next_step(&entries, size, own, *has_registered).map_err(RegistryError::Permanent)?;
     if step == Step::Register {
         registry.register(own).await?;
         *has_registered = true;

@@ -16,7 +16,7 @@ use mettle_core::platform::real::ExternalNet;
 use mettle_core::platform::{Clock, timeout};
 use serde::Deserialize;
 
-use super::registry::{Entry, Failure, Registry};
+use super::registry::{Entry, Registry, RegistryError};
 use crate::flags::discovery::Endpoint;
 
 /// The total timeout for connecting, sending a request and reading its response.
@@ -69,13 +69,13 @@ impl<'a> Service<'a> {
         method: Method,
         path: &str,
         form: String,
-    ) -> Result<Option<Node>, Failure> {
+    ) -> Result<Option<Node>, RegistryError> {
         let told = |why: &dyn std::fmt::Display| format!("{}: {why}", self.origin);
         let exchanged = timeout(self.clock, TIMEOUT, self.exchange(method, path, form)).await;
         let exchanged = exchanged.unwrap_or_else(|_| Err("timed out".into()));
-        let (status, body) = exchanged.map_err(|error| Failure::Transient(told(&error)))?;
+        let (status, body) = exchanged.map_err(|error| RegistryError::Transient(told(&error)))?;
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
-            return Err(Failure::Transient(told(&status)));
+            return Err(RegistryError::Transient(told(&status)));
         }
         match serde_json::from_slice(&body) {
             Ok(V2Response { node: Some(node), .. }) => Ok(Some(node)),
@@ -85,7 +85,7 @@ impl<'a> Service<'a> {
                 let said = message.unwrap_or_else(|| "not an etcd v2 API response".to_owned());
                 let remedy =
                     "check --discovery; etcd needs --enable-v2, and serves its keys under /v2/keys";
-                Err(Failure::Permanent(told(&format_args!("{status}, {said}: {remedy}"))))
+                Err(RegistryError::Permanent(told(&format_args!("{status}, {said}: {remedy}"))))
             }
         }
     }
@@ -117,12 +117,12 @@ impl Registry for Service<'_> {
         format!("{}/_config/size", self.path)
     }
 
-    async fn size(&mut self) -> Result<Option<String>, Failure> {
+    async fn size(&mut self) -> Result<Option<String>, RegistryError> {
         let size = self.send(Method::GET, &self.size_key(), String::new()).await?;
         Ok(size.map(|size| size.value))
     }
 
-    async fn entries(&mut self) -> Result<Vec<Entry>, Failure> {
+    async fn entries(&mut self) -> Result<Vec<Entry>, RegistryError> {
         let dir = self.send(Method::GET, &self.path, String::new()).await?;
         let mut nodes = dir.unwrap_or_default().nodes;
         nodes.sort_by_key(|node| node.created_index);
@@ -134,7 +134,7 @@ impl Registry for Service<'_> {
     }
 
     /// Never overwrites an existing key, because in v2 that would move it to the end of the registration order.
-    async fn register(&mut self, own: &Entry) -> Result<(), Failure> {
+    async fn register(&mut self, own: &Entry) -> Result<(), RegistryError> {
         let mut form = "value=".to_owned();
         for byte in own.text.bytes() {
             write!(form, "%{byte:02X}").expect("writing to a String cannot fail");

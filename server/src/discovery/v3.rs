@@ -18,7 +18,7 @@ use mettle_core::transport::{Channel, Settings};
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Request, Status};
 
-use super::registry::{Entry, Failure, Registry};
+use super::registry::{Entry, Registry, RegistryError};
 use crate::flags::discovery::{Endpoint, V3Settings};
 
 /// A client for one cluster's keys at a v3 discovery service.
@@ -75,7 +75,7 @@ impl Service {
     }
 
     /// Builds a request with the timeout and the auth token, logging in first if needed.
-    async fn request<T>(&mut self, message: T) -> Result<Request<T>, Failure> {
+    async fn request<T>(&mut self, message: T) -> Result<Request<T>, RegistryError> {
         if matches!(self.session, Session::Unknown) {
             self.session = self.log_in().await.map_err(|status| self.failed(&status))?;
         }
@@ -104,7 +104,7 @@ impl Service {
         }
     }
 
-    async fn range(&mut self, key: String, end: String) -> Result<Vec<KeyValue>, Failure> {
+    async fn range(&mut self, key: String, end: String) -> Result<Vec<KeyValue>, RegistryError> {
         let range = RangeRequest { key: key.into(), range_end: end.into(), ..Default::default() };
         let request = self.request(range).await?;
         let answer = self.kv().range(request).await.map_err(|status| self.failed(&status))?;
@@ -112,7 +112,7 @@ impl Service {
     }
 
     /// Rotates to the next endpoint, and classifies the failure as transient or permanent.
-    fn failed(&mut self, status: &Status) -> Failure {
+    fn failed(&mut self, status: &Status) -> RegistryError {
         let (channel, origin) = &self.endpoints[0];
         channel.renew();
         let cause = status.message();
@@ -125,9 +125,9 @@ impl Service {
         if matches!(status.code(), Code::InvalidArgument | Code::PermissionDenied) && !is_outdated {
             let remedy =
                 "set --discovery-user and --discovery-password to a user with write access to";
-            return Failure::Permanent(format!("{why}: {remedy} {}/", self.prefix));
+            return RegistryError::Permanent(format!("{why}: {remedy} {}/", self.prefix));
         }
-        Failure::Transient(why)
+        RegistryError::Transient(why)
     }
 }
 
@@ -136,12 +136,12 @@ impl Registry for Service {
         format!("{}/_config/size", self.prefix)
     }
 
-    async fn size(&mut self) -> Result<Option<String>, Failure> {
+    async fn size(&mut self) -> Result<Option<String>, RegistryError> {
         let found = self.range(self.size_key(), String::new()).await?;
         Ok(found.first().map(|size| text(&size.value)))
     }
 
-    async fn entries(&mut self) -> Result<Vec<Entry>, Failure> {
+    async fn entries(&mut self) -> Result<Vec<Entry>, RegistryError> {
         let members = format!("{}/members/", self.prefix);
         // `0` is the byte after `/`, so this range covers exactly the prefix.
         let mut found = self.range(members.clone(), format!("{}/members0", self.prefix)).await?;
@@ -153,7 +153,7 @@ impl Registry for Service {
         Ok(found.iter().map(entry).collect())
     }
 
-    async fn register(&mut self, own: &Entry) -> Result<(), Failure> {
+    async fn register(&mut self, own: &Entry) -> Result<(), RegistryError> {
         let key = format!("{}/members/{}", self.prefix, own.id);
         let put =
             PutRequest { key: key.into(), value: own.text.clone().into(), ..Default::default() };

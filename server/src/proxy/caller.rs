@@ -8,7 +8,7 @@ use mettle_client::Endpoint;
 use tokio::sync::OwnedSemaphorePermit;
 
 use super::budget::{Budget, Reservation};
-use super::method::Kind;
+use super::method::MethodKind;
 use super::state::State;
 
 /// The only headers of a caller that reach the cluster. Another could remove the token, as `Connection` does.
@@ -64,7 +64,11 @@ impl Caller {
 
     /// Returns the client's own connection to the member of `shared`. If there are too many, returns one that it shares
     /// only with other streams of this kind.
-    pub(super) fn stream_connection(&self, shared: &Endpoint, kind: Kind) -> Arc<StreamConnection> {
+    pub(super) fn stream_connection(
+        &self,
+        shared: &Endpoint,
+        kind: MethodKind,
+    ) -> Arc<StreamConnection> {
         let usable = |last: &Weak<StreamConnection>| {
             last.upgrade().filter(|it| it.endpoint.is_same_member(shared))
         };

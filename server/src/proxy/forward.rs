@@ -19,7 +19,7 @@ use tower_service::Service;
 
 use super::caller::{Caller, StreamConnection};
 use super::inflow::reserving;
-use super::method::{self, AUTHENTICATE, Kind, RANGE, WATCH};
+use super::method::{self, AUTHENTICATE, MethodKind, RANGE, WATCH};
 use crate::api::{Refusal, STREAMS};
 use crate::planted;
 
@@ -53,7 +53,7 @@ impl Service<Request<Body>> for Upstream {
 }
 
 async fn forward(caller: &Caller, path: &str, body: Body) -> Result<Response<Body>, Status> {
-    let (Caller { state, memory, .. }, kind) = (caller, Kind::of(path));
+    let (Caller { state, memory, .. }, kind) = (caller, MethodKind::of(path));
     // Without a token, the cluster would run the request as the user in the proxy's certificate.
     let is_masked =
         state.setup.config.has_certificate && !caller.has_token() && path != AUTHENTICATE;
@@ -63,7 +63,7 @@ async fn forward(caller: &Caller, path: &str, body: Body) -> Result<Response<Bod
     let body = read_request(body, state.setup.message_bytes()).await?;
     let is_masked =
         is_masked && !(method::is_monitoring(path, &body) && (state.setup.names_no_user)());
-    if kind == Kind::Download {
+    if kind == MethodKind::Download {
         memory.wait_to_read(&*state.clock, DOWNLOAD_BYTES).await?;
     }
     for attempt in 1..=ATTEMPTS_MAX {
@@ -96,7 +96,7 @@ async fn forward(caller: &Caller, path: &str, body: Body) -> Result<Response<Bod
             continue;
         }
         response.fill(PREFIX_BYTES + length).await?;
-        if kind == Kind::IndirectWrite {
+        if kind == MethodKind::IndirectWrite {
             // Every response has its header in field 1.
             let decoded =
                 method::decode::<pb::LeaseRevokeResponse>(&response.data().collect::<Vec<_>>());
@@ -129,7 +129,7 @@ async fn send(
     if is_masked {
         headers.insert("token", HeaderValue::from_static("anonymous"));
     }
-    let (client, kind) = (&caller.state.client, Kind::of(path));
+    let (client, kind) = (&caller.state.client, MethodKind::of(path));
     let shared = client.anonymous_endpoint().await?;
     let own = (!kind.is_unary()).then(|| caller.stream_connection(&shared, kind));
     let own = if planted!("proxy_stall_reaches_member") { None } else { own };

@@ -17,7 +17,7 @@ pub(super) const MEMBER_LIST: &str = "/etcdserverpb.Cluster/MemberList";
 
 /// The shape of a method's responses.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Kind {
+pub(super) enum MethodKind {
     Unary,
     /// A unary call outside the KV service that changes keys.
     IndirectWrite,
@@ -29,24 +29,28 @@ pub(super) enum Kind {
     Signals,
 }
 
-impl Kind {
-    pub(super) fn of(path: &str) -> Kind {
+impl MethodKind {
+    pub(super) fn of(path: &str) -> MethodKind {
         match path {
             REVOKE
             | "/v3lockpb.Lock/Lock"
             | "/v3lockpb.Lock/Unlock"
             | "/v3electionpb.Election/Campaign"
             | "/v3electionpb.Election/Proclaim"
-            | "/v3electionpb.Election/Resign" => Kind::IndirectWrite,
-            "/etcdserverpb.KV/RangeStream" | "/etcdserverpb.Maintenance/Snapshot" => Kind::Download,
-            WATCH | "/v3electionpb.Election/Observe" => Kind::Events,
-            _ if path == "/grpc.health.v1.Health/Watch" || STREAMS.contains(&path) => Kind::Signals,
-            _ => Kind::Unary,
+            | "/v3electionpb.Election/Resign" => MethodKind::IndirectWrite,
+            "/etcdserverpb.KV/RangeStream" | "/etcdserverpb.Maintenance/Snapshot" => {
+                MethodKind::Download
+            }
+            WATCH | "/v3electionpb.Election/Observe" => MethodKind::Events,
+            _ if path == "/grpc.health.v1.Health/Watch" || STREAMS.contains(&path) => {
+                MethodKind::Signals
+            }
+            _ => MethodKind::Unary,
         }
     }
 
     pub(super) fn is_unary(self) -> bool {
-        matches!(self, Kind::Unary | Kind::IndirectWrite)
+        matches!(self, MethodKind::Unary | MethodKind::IndirectWrite)
     }
 }
 

@@ -25,7 +25,7 @@ use tower_service::Service;
 use super::caller::{Caller, Connection};
 use super::forward::Upstream;
 use super::kv::Kv;
-use super::method::{ALARM, KEEP_ALIVE, Kind, MEMBER_LIST, REVOKE, TIME_TO_LIVE};
+use super::method::{ALARM, KEEP_ALIVE, MEMBER_LIST, MethodKind, REVOKE, TIME_TO_LIVE};
 use super::stall::guarded;
 use super::state::State;
 use super::watch::Watch;
@@ -89,7 +89,7 @@ impl Service<http::Request<Body>> for Front {
         let connection = self.connection.get_or_insert_with(|| Connection::new(&self.state));
         let caller = Caller::new(&self.state, Arc::clone(connection), request.headers());
         request.extensions_mut().insert(Arc::clone(&caller));
-        let kind = Kind::of(request.uri().path());
+        let kind = MethodKind::of(request.uri().path());
         let called = self.routes.call(request);
         Box::pin(async move { Ok(called.await?.map(|body| guarded(body, caller, kind))) })
     }

@@ -15,7 +15,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::caller::Caller;
-use super::method::Kind;
+use super::method::MethodKind;
 use crate::planted;
 
 /// Maximum bytes passed to hyper at a time.
@@ -33,11 +33,13 @@ const STREAM_TIMEOUT: Duration = Duration::from_secs(20);
 const PRESSURE: u32 = 4;
 
 /// Applies the send timeout to `body` whenever its call holds memory.
-pub(super) fn guarded(body: Body, caller: Arc<Caller>, kind: Kind) -> Body {
+pub(super) fn guarded(body: Body, caller: Arc<Caller>, kind: MethodKind) -> Body {
     if planted!("proxy_stall_reaches_member") {
         return body;
     }
-    if http_body::Body::is_end_stream(&body) || kind != Kind::Events && !caller.memory.is_held() {
+    if http_body::Body::is_end_stream(&body)
+        || kind != MethodKind::Events && !caller.memory.is_held()
+    {
         return body;
     }
     let sending = Sending { body: Some(body), ..Sending::default() };
@@ -47,7 +49,7 @@ pub(super) fn guarded(body: Body, caller: Arc<Caller>, kind: Kind) -> Body {
 struct Guarded {
     sending: Arc<Mutex<Sending>>,
     caller: Arc<Caller>,
-    kind: Kind,
+    kind: MethodKind,
 }
 
 #[derive(Default)]
@@ -103,7 +105,7 @@ impl Drop for Guarded {
     }
 }
 
-async fn watchdog(sending: Weak<Mutex<Sending>>, caller: Arc<Caller>, kind: Kind) {
+async fn watchdog(sending: Weak<Mutex<Sending>>, caller: Arc<Caller>, kind: MethodKind) {
     let Caller { state, connection, memory, .. } = &*caller;
     let mut stalled = Duration::ZERO;
     loop {
@@ -123,7 +125,7 @@ async fn watchdog(sending: Weak<Mutex<Sending>>, caller: Arc<Caller>, kind: Kind
         let limit = match kind {
             _ if memory.total.has_waiters() => limit / PRESSURE,
             // As on a member, a watcher may pause for as long as that delays no other call.
-            Kind::Events if !memory.share.has_waiters() => continue,
+            MethodKind::Events if !memory.share.has_waiters() => continue,
             _ => limit,
         };
         if stalled >= limit {

@@ -13,7 +13,7 @@ use tonic::Status;
 use super::budget::Budget;
 use super::caller::StreamConnection;
 use super::config::Setup;
-use super::method::Kind;
+use super::method::MethodKind;
 use super::namespace::Namespace;
 
 /// Maximum number of clients with a connection of their own to a member. They fit in the reserved file descriptors.
@@ -27,7 +27,7 @@ pub(super) struct State {
     pub(super) clock: Arc<dyn Clock>,
     pub(super) budget: Budget,
     pub(super) stream_connections: Arc<Semaphore>,
-    pub(super) overflow_connections: std::sync::Mutex<BTreeMap<Kind, Weak<StreamConnection>>>,
+    pub(super) overflow_connections: std::sync::Mutex<BTreeMap<MethodKind, Weak<StreamConnection>>>,
     /// Number of permission checks that have started for anonymous reads.
     pub(super) anonymous_checks: AtomicU64,
     /// The number and the result of the last one that has finished.

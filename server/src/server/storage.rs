@@ -289,7 +289,7 @@ async fn write(
 
 /// Reports the recovered WAL to the simulator, if one is attached.
 pub(super) fn report_recovered(recovered: &Recovered) {
-    if !probe::is_heard() {
+    if !probe::is_installed() {
         return;
     }
     let HardState { term, vote, commit: _ } = recovered.hard_state;

@@ -10,7 +10,7 @@ use mettle_checker::display::row::Row;
 use mettle_checker::display::{cut, printable};
 use mettle_debugger::Target;
 use mettle_libc::{Escape, LogLine};
-use mettle_output::Kind as FileKind;
+use mettle_output::OutputKind;
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::commands::Commands;
 use mettle_reports::excerpt::{self, Shapes};
@@ -195,8 +195,8 @@ fn no_verdict(problem: String, log: &[LogLine], job: &Job, output: &Output) -> S
         return problem;
     }
     // An earlier report would pass for that of this run.
-    mettle_output::remove(&directory.join("verdict.json"), FileKind::Verdict);
-    mettle_output::remove(&directory.join("index.html"), FileKind::Page);
+    mettle_output::remove(&directory.join("verdict.json"), OutputKind::Verdict);
+    mettle_output::remove(&directory.join("index.html"), OutputKind::Page);
     let problem = if job.rules.settings.is_some() { with_keys(&problem) } else { problem };
     let files = [("error.txt", format!("{problem}\n")), ("log.txt", log_text(log))];
     let written = begin(directory, &job.plan).and_then(|()| {
@@ -211,7 +211,7 @@ fn no_verdict(problem: String, log: &[LogLine], job: &Job, output: &Output) -> S
 /// Writes the first file of a report, by which the others are known to be Mettle's.
 fn begin(directory: &Path, plan: &Plan) -> std::io::Result<()> {
     mettle_output::report::check(directory)?;
-    mettle_output::write_with_parents(&directory.join("plan.json"), FileKind::Plan, plan.print())
+    mettle_output::write_with_parents(&directory.join("plan.json"), OutputKind::Plan, plan.print())
 }
 
 /// Lists the escapes of a run's programs, unless the test allows them.
@@ -285,7 +285,7 @@ pub(crate) fn write_program(directory: &Path, program: &Program) -> std::io::Res
     std::fs::create_dir_all(directory)?;
     let program = Program { location: Some(directory.canonicalize()?), ..program.clone() };
     let text = serde_json::to_string_pretty(&program)? + "\n";
-    mettle_output::write(&directory.join(program::FILE), FileKind::Program, text)
+    mettle_output::write(&directory.join(program::FILE), OutputKind::Program, text)
 }
 
 struct Report<'a> {
@@ -354,7 +354,11 @@ impl Report<'_> {
         }
         let origin = Origin::of(program, rules.settings.is_some())?;
         write(origin::FILE, &(serde_json::to_string_pretty(&origin)? + "\n"))?;
-        mettle_output::write(&directory.join("verdict.json"), FileKind::Verdict, verdict.print())?;
+        mettle_output::write(
+            &directory.join("verdict.json"),
+            OutputKind::Verdict,
+            verdict.print(),
+        )?;
         write("log.txt", &state.timeline.log)?;
         write("trace.txt", &listing(&mut lines.iter().map(Line::to_string)))?;
         write("history.txt", &listing(&mut rows.iter().map(line)))?;
@@ -368,7 +372,7 @@ impl Report<'_> {
         write("history.edn", &entries.edn())?;
         mettle_output::write(
             &directory.join("index.html"),
-            FileKind::Page,
+            OutputKind::Page,
             page_of_rows(&shown, rows, verdict, &state.timeline, &commands(directory), &details),
         )
     }

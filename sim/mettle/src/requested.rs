@@ -58,7 +58,7 @@ pub(crate) fn counts(plan: &Plan, system: &System, state: &State) -> BTreeMap<St
 /// A crash tests the recovery, even if it loses no data. With `floor.faults_fired`, any fault only has to fire.
 fn has_worked(plan: &Plan, planned: &PlannedFault, state: &State) -> bool {
     let only_fires =
-        planned.fault.kind().meanwhile == ProcessState::Down || plan.floor.faults_fired > 0;
+        planned.fault.kind().process_state == ProcessState::Down || plan.floor.faults_fired > 0;
     state.effective.contains(&planned.id)
         || only_fires && state.timeline.faults.iter().any(|span| span.id == planned.id)
 }

@@ -11,8 +11,6 @@ use crate::rules::Rules;
 use crate::system::System;
 use crate::{FileSystem, planner, scenario};
 
-const KEY: &str = "\"test_options\"";
-
 #[derive(Deserialize)]
 struct Envelope {
     test_options: Option<Options>,
@@ -42,22 +40,19 @@ impl Options {
 
 pub(crate) fn print(plan: &Plan, system: &System) -> String {
     let options = Options::new(system.nodes().max(plan.members), &system.rules);
-    let options = serde_json::to_string(&options).expect("the options serialize");
-    plan.print_saved().replacen(",\n", &format!(",\n  {KEY}: {options},\n"), 1)
+    plan.print_saved_with(Some(serde_json::json!(options)))
 }
 
 /// Loads a saved plan or a report's `plan.json`, and applies its options to the system.
 pub(crate) fn load(path: &Path, system: &mut System) -> Result<Plan, String> {
     scenario::require_limits(system)?;
     let file = path.display().to_string();
-    let mut text = read_text(path).map_err(|error| format!("{file}: {error}"))?;
+    let text = read_text(path).map_err(|error| format!("{file}: {error}"))?;
     let Envelope { test_options: mut options } =
         serde_json::from_str(text.trim_start_matches('\u{feff}'))
             .map_err(|error| format!("{file} is not a plan: {error}"))?;
-    if options.is_some() {
-        // The parser skips `build`. Removing the field instead would shift the lines that its errors name.
-        text = text.replacen(KEY, "\"build\"", 1);
-    } else if let Some(report) = path.parent().filter(|_| path.ends_with("plan.json")) {
+    if let Some(report) = path.parent().filter(|_| options.is_none() && path.ends_with("plan.json"))
+    {
         options = Rules::of_report(report)?.map(|rules| Options::new(system.nodes(), &rules));
     }
     let options = options.unwrap_or_else(|| Options::new(system.nodes(), &system.rules));

@@ -1,11 +1,9 @@
 //! Builds a run's verdict: its findings, its totals, and what it did not check.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
 
 use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
-use mettle_kernel::HAS_SHARED_WAKEUP;
 use mettle_plans::planner::failed_syncs;
 use mettle_reports::timeline::Leadership;
 use mettle_reports::verdict::{
@@ -68,7 +66,7 @@ pub(crate) fn verdict(
         findings.extend(vacuity(system, state, operations.ok));
     }
     findings.sort_by_key(|finding| (finding.verdict, finding.at_ns));
-    let mut notes = notes(system, state);
+    let mut notes = notes(system, ended);
     let disk = failed_syncs::unlike_linux(plan, |id| state.effective.contains(&id));
     notes.extend(disk.map(|it| inconclusive(verdict::DISK, it)));
     for finding in findings.iter_mut().chain(&mut notes).filter(|_| system.rules.settings.is_some())
@@ -183,7 +181,7 @@ fn counters(
 }
 
 /// The texts have no numbers, so that the summary can count the runs that share one.
-fn notes(system: &System, state: &State) -> Vec<Finding> {
+fn notes(system: &System, Ended { state, totals, .. }: &Ended) -> Vec<Finding> {
     let waived = state.waived.keys().map(|check| match check.as_str() {
         CONVERGE => format!("`{check}`, because a node with a damaged disk may stop"),
         _ => format!("`{check}`, because the test allows its violations"),
@@ -216,10 +214,9 @@ fn notes(system: &System, state: &State) -> Vec<Finding> {
     let guess = state.has_guessed_leader.then(|| inconclusive("faults", guess.to_owned()));
     let warning = "warning: the nodes share a thread pool or a channel, so work may run on the wrong machine: \
                    remove `.single_process()`, or add `.allow_shared_wakeups()` if that is intended";
-    let sharing = HAS_SHARED_WAKEUP.load(Ordering::Relaxed);
     guess
         .into_iter()
-        .chain(sharing.then(|| inconclusive(SHARING, warning.to_owned())))
+        .chain(totals.has_shared_wakeup.then(|| inconclusive(SHARING, warning.to_owned())))
         .chain(waived.chain(others).chain(unpublished).map(|what| inconclusive(NOT_CHECKED, what)))
         .collect()
 }

@@ -22,7 +22,7 @@ use clap::{CommandFactory as _, FromArgMatches as _};
 use mettle_check::import;
 use mettle_checker::build::Build;
 use mettle_checker::display::printable;
-use mettle_output::Kind;
+use mettle_output::OutputKind;
 
 use args::Args;
 use checked::{Checked, Exit};
@@ -45,7 +45,7 @@ pub(crate) fn run() -> ExitCode {
         print_error(&format!("{problem}; see --help"));
         return Exit::BadInput.code();
     }
-    for (path, kind) in [(&args.html, Kind::Page), (&args.junit, Kind::Junit)] {
+    for (path, kind) in [(&args.html, OutputKind::Page), (&args.junit, OutputKind::Junit)] {
         if let Some(Err(refusal)) = path.as_ref().map(|path| mettle_output::check(path, kind)) {
             print_error(&refusal.to_string());
             return Exit::BadInput.code();
@@ -120,7 +120,7 @@ fn check_all(args: &Args) -> Exit {
                 memory_bytes,
             ) {
                 Ok(page) => {
-                    worst = worst.max(written(mettle_output::write(path, Kind::Page, page)));
+                    worst = worst.max(written(mettle_output::write(path, OutputKind::Page, page)));
                 }
                 Err(needed) => print_error(&args.no_page(path, needed)),
             }
@@ -129,7 +129,7 @@ fn check_all(args: &Args) -> Exit {
         worst = worst.max(judged.exit());
     }
     if let Some(path) = &args.junit {
-        worst = worst.max(written(mettle_output::write(path, Kind::Junit, junit.document())));
+        worst = worst.max(written(mettle_output::write(path, OutputKind::Junit, junit.document())));
     }
     worst
 }

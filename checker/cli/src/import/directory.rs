@@ -15,7 +15,7 @@ const DEPTH_MAX: u32 = 5;
 const DIRECTORIES_MAX: usize = 100_000;
 
 /// The directory of one test run.
-pub(super) struct Run {
+pub(super) struct RunDirectory {
     pub(super) directory: PathBuf,
     /// The history file and its format; `None` for an etcd robustness report, which has files for each client.
     pub(super) file: Option<(PathBuf, Format)>,
@@ -34,7 +34,10 @@ pub fn histories(path: &Path, format: Option<Format>) -> Vec<PathBuf> {
 }
 
 /// Finds the test runs in `directory`. Returns an error if there are none.
-pub(super) fn runs(directory: &Path, format: Option<Format>) -> Result<Vec<Run>, ReadError> {
+pub(super) fn runs(
+    directory: &Path,
+    format: Option<Format>,
+) -> Result<Vec<RunDirectory>, ReadError> {
     let name = directory.display().to_string();
     let mut search = Search { format, visited: BTreeSet::new(), runs: Vec::new() };
     search.visit(directory, DEPTH_MAX).map_err(|error| {
@@ -53,7 +56,7 @@ struct Search {
     format: Option<Format>,
     /// Canonical paths already searched. Avoids duplicates from Jepsen's `latest` and `current` symlinks.
     visited: BTreeSet<PathBuf>,
-    runs: Vec<Run>,
+    runs: Vec<RunDirectory>,
 }
 
 impl Search {
@@ -78,7 +81,7 @@ impl Search {
         let is_report = self.formats().any(|format| format.name() == "etcd")
             && below.iter().any(|path| is_client(path));
         if file.is_some() || is_report {
-            self.runs.push(Run { directory: directory.to_owned(), file });
+            self.runs.push(RunDirectory { directory: directory.to_owned(), file });
         } else if depth > 0 {
             below.sort_by_key(|path| path.is_symlink());
             below.iter().try_for_each(|path| self.visit(path, depth - 1))?;

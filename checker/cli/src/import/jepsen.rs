@@ -11,7 +11,7 @@ use mettle_checker::history::ReadError;
 use super::format::{About, Head, Importer, Opened};
 use super::{Recording, bad};
 use crate::edn::{self, Edn};
-use crate::log::{Event, Kind};
+use crate::log::{Event, EventKind};
 
 const LOGGERS: [&str; 2] = ["jepsen.print", "jepsen.util"];
 
@@ -93,7 +93,7 @@ fn events(file: &str, bytes: &[u8]) -> Result<Vec<Event>, ReadError> {
 fn event(text: &str, line: u64) -> Result<Event, String> {
     let (process, rest) = edn::first(text)?;
     let (kind, rest) = edn::first(rest)?;
-    let kind = Kind::of(&kind)?;
+    let kind = EventKind::of(&kind)?;
     let (name, rest) = edn::first(rest).map_err(|_| "the operation name (:F) is missing")?;
     let name = if let Edn::Keyword(word) = name { word } else { name.to_string().into() };
     let (value, error) = match edn::first(rest) {

@@ -5,7 +5,7 @@ use mettle_checker::history::ReadError;
 use super::format::{About, Head, Importer, Opened};
 use super::{Recording, bad, refused};
 use crate::edn::{Edn, Parser};
-use crate::log::{Event, Kind, workload};
+use crate::log::{Event, EventKind, workload};
 
 pub(super) struct Knossos;
 
@@ -141,11 +141,11 @@ fn event(operation: Edn, line: u64, function: Option<&str>) -> Result<Event, &'s
     if process == Edn::Nil {
         return Err(":process is missing");
     }
-    let kind = Kind::of(&kind)?;
+    let kind = EventKind::of(&kind)?;
     let name = match name {
         Edn::Keyword(word) | Edn::Text(word) => word,
         Edn::Nil if let Some(function) = function => function.into(),
-        Edn::Nil if kind != Kind::Info => return Err(":f is missing"),
+        Edn::Nil if kind != EventKind::Info => return Err(":f is missing"),
         other => other.to_string().into(),
     };
     let error = (error != Edn::Nil).then(|| error.to_string());

@@ -6,7 +6,7 @@ use std::path::Path;
 use mettle_checker::assumptions;
 use mettle_checker::history::{History, Limits, ReadError, read_stream};
 
-use super::directory::{Run, runs};
+use super::directory::{RunDirectory, runs};
 use super::format::{Format, Opened, text_limit};
 use super::source::{Source, Stream};
 use super::{Input, NO_HISTORY, Recording, bad, etcd};
@@ -38,10 +38,10 @@ pub fn open_with_context(
         return Ok((content(Opened { name: &name, stream, limits, settings }, format)?, context));
     }
     match &runs(path, format)?[..] {
-        [Run { file: Some((file, format)), .. }] => {
+        [RunDirectory { file: Some((file, format)), .. }] => {
             open_with_context(file, Some(*format), limits, settings)
         }
-        [Run { directory, .. }] => Ok((etcd::read_directory(directory, limits)?, None)),
+        [RunDirectory { directory, .. }] => Ok((etcd::read_directory(directory, limits)?, None)),
         all => {
             let cause =
                 format!("contains {} reports, such as {}", all.len(), all[0].directory.display());

@@ -10,7 +10,7 @@ const MISMATCH_ERRORS: [&str; 2] = ["did-not-succeed", "precondition-failed"];
 pub(crate) struct Event {
     pub(super) line: u64,
     pub(super) process: Edn,
-    pub(super) kind: Kind,
+    pub(super) kind: EventKind,
     /// The operation name (`:f`), without the leading colon.
     pub(super) name: Box<str>,
     pub(super) value: Edn,
@@ -29,7 +29,13 @@ pub(crate) struct Event {
 }
 
 impl Event {
-    pub(crate) fn new(line: u64, process: Edn, kind: Kind, name: Box<str>, value: Edn) -> Event {
+    pub(crate) fn new(
+        line: u64,
+        process: Edn,
+        kind: EventKind,
+        name: Box<str>,
+        value: Edn,
+    ) -> Event {
         Event {
             line,
             process,
@@ -79,7 +85,7 @@ impl Event {
 
 /// The `:type` field of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum EventKind {
     Invoke,
     Ok,
     /// The operation did not take effect.
@@ -88,13 +94,13 @@ pub(crate) enum Kind {
     Info,
 }
 
-impl Kind {
-    pub(crate) fn of(word: &Edn) -> Result<Kind, &'static str> {
+impl EventKind {
+    pub(crate) fn of(word: &Edn) -> Result<EventKind, &'static str> {
         match if let Edn::Keyword(word) | Edn::Text(word) = word { &**word } else { "" } {
-            "invoke" => Ok(Kind::Invoke),
-            "ok" => Ok(Kind::Ok),
-            "fail" => Ok(Kind::Fail),
-            "info" => Ok(Kind::Info),
+            "invoke" => Ok(EventKind::Invoke),
+            "ok" => Ok(EventKind::Ok),
+            "fail" => Ok(EventKind::Fail),
+            "info" => Ok(EventKind::Info),
             _ => Err(":type is not :invoke, :ok, :fail or :info"),
         }
     }

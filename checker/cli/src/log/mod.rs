@@ -30,7 +30,7 @@ use mettle_search::Call;
 use mettle_search::append::{Append, AppendOp};
 use mettle_search::register::{Register, RegisterOp};
 
-pub(crate) use event::{Event, Kind};
+pub(crate) use event::{Event, EventKind};
 use keys::by_key;
 pub use nemesis::Nemesis;
 pub(crate) use pairs::Refusal;

@@ -8,7 +8,7 @@ use mettle_checker::history::{Op, Outcome};
 use mettle_search::Call;
 
 use super::Logged;
-use super::event::{Event, Kind};
+use super::event::{Event, EventKind};
 use crate::edn::Edn;
 
 /// Maximum number of characters shown of a value or a key.
@@ -58,7 +58,7 @@ pub(super) fn pair(events: &[Event]) -> Result<Paired<'_>, Refusal> {
     for (at, event) in (0..).zip(events).filter(|(_, event)| !event.is_of_nemesis()) {
         let wrong = |cause| Err(refusal(event, cause, "a process is sequential"));
         match (event.kind, open.remove(&event.process)) {
-            (Kind::Invoke, _) if &*event.name == "txn" => {
+            (EventKind::Invoke, _) if &*event.name == "txn" => {
                 let cause = "transactions (:f :txn) need a model";
                 return Err(refusal(
                     event,
@@ -66,7 +66,7 @@ pub(super) fn pair(events: &[Event]) -> Result<Paired<'_>, Refusal> {
                     "pass --model list-append or --model rw-register",
                 ));
             }
-            (Kind::Invoke, None) => {
+            (EventKind::Invoke, None) => {
                 let next = FIRST_NAMED_PROCESS + named.len() as u64;
                 let process = match &event.process {
                     Edn::Number(number @ 0..) => number.unsigned_abs(),
@@ -86,10 +86,10 @@ pub(super) fn pair(events: &[Event]) -> Result<Paired<'_>, Refusal> {
                     output,
                 });
             }
-            (Kind::Invoke, Some(_)) => {
+            (EventKind::Invoke, Some(_)) => {
                 return wrong("an invocation before the process's previous one has completed");
             }
-            (Kind::Info, None) => skipped += 1,
+            (EventKind::Info, None) => skipped += 1,
             (_, Some(place)) if pairs[place].call.name == event.name => {
                 let pair = &mut pairs[place];
                 (pair.end, pair.ended, pair.output) = (Some(event), at, &event.value);
@@ -127,8 +127,8 @@ impl<'a> Pair<'a> {
 
     pub(super) fn outcome(&self) -> Outcome {
         match self.end.map(|end| end.kind) {
-            Some(Kind::Ok) => Outcome::Ok,
-            Some(Kind::Fail) => Outcome::Fail,
+            Some(EventKind::Ok) => Outcome::Ok,
+            Some(EventKind::Fail) => Outcome::Fail,
             _ => Outcome::Unknown,
         }
     }
@@ -162,7 +162,7 @@ impl<'a> Pair<'a> {
                     remedy,
                 ));
             }
-            None if end.kind == Kind::Ok => {
+            None if end.kind == EventKind::Ok => {
                 return Err(refusal(
                     end,
                     "a completion has no key, but its invocation has one",

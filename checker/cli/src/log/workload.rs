@@ -10,7 +10,7 @@ use mettle_workloads::{History, INITIAL_STATE, Moment, Operation, Outcome, Promi
 use serde_json::Value;
 
 use super::pairs::{FIRST_NAMED_PROCESS, SHOWN, refusal};
-use super::{Event, Kind, Log, Nemesis, Operations, Refusal, Settings, nemesis, times};
+use super::{Event, EventKind, Log, Nemesis, Operations, Refusal, Settings, nemesis, times};
 use crate::edn::Edn;
 
 /// A log of a workload, with what its system promises.
@@ -88,7 +88,7 @@ impl Reader {
         };
         let is_transactional = self.is_transactional();
         let open = self.open.entry(process).or_default();
-        if event.kind == Kind::Invoke {
+        if event.kind == EventKind::Invoke {
             if !open.is_empty() && !is_transactional {
                 let cause = "an invocation before the process's previous one has completed";
                 return Err(refusal(&event, cause, "a process is sequential"));
@@ -104,7 +104,7 @@ impl Reader {
                 "a completion that does not match its invocation",
                 "a process is sequential",
             )),
-            None if event.kind == Kind::Info && !has_steps => {
+            None if event.kind == EventKind::Info && !has_steps => {
                 self.skipped += 1;
                 Ok(())
             }
@@ -121,9 +121,9 @@ impl Reader {
         let (first, _) = call.as_ref().or(end.as_ref()).expect("an operation has an entry");
         let (last, ended) = end.as_ref().or(call.as_ref()).expect("an operation has an entry");
         let (outcome, counter) = match last.kind {
-            Kind::Ok => (Outcome::Committed, &mut self.figures.ok),
-            Kind::Fail => (Outcome::Aborted, &mut self.figures.fail),
-            Kind::Invoke | Kind::Info => (Outcome::Unknown, &mut self.figures.unknown),
+            EventKind::Ok => (Outcome::Committed, &mut self.figures.ok),
+            EventKind::Fail => (Outcome::Aborted, &mut self.figures.fail),
+            EventKind::Invoke | EventKind::Info => (Outcome::Unknown, &mut self.figures.unknown),
         };
         *counter += 1;
         let line = last.line;

@@ -1,6 +1,6 @@
 //! Records the contradiction at the highest revision reached, and the write that last changed its key.
 
-use super::{Cause, Failure, Replay};
+use super::{Cause, Replay, ReplayFailure};
 use crate::history::{PlainOp, Request, TxnRequest};
 use crate::model::Scope;
 
@@ -17,7 +17,7 @@ impl Replay<'_, '_> {
         }
     }
 
-    pub(super) fn failure(&self, revision: i64, cause: Cause) -> Failure {
+    pub(super) fn failure(&self, revision: i64, cause: Cause) -> ReplayFailure {
         let scope = match &cause {
             Cause::Answer(_, mismatch) | Cause::Event(mismatch, _) => Some(&mismatch.scope),
             Cause::Nothing(_) | Cause::NoWriter | Cause::Open => None,
@@ -42,10 +42,10 @@ impl Replay<'_, '_> {
             self.ops.mutator(written).or_else(placed).map(|place| (written, place))
         });
         let guessed = !self.choice_points.is_empty();
-        Failure { revision, cause, writer, guessed, held: None, is_abandoned: false }
+        ReplayFailure { revision, cause, writer, guessed, held: None, is_abandoned: false }
     }
 
-    pub(super) fn last_failure(&self) -> Failure {
+    pub(super) fn last_failure(&self) -> ReplayFailure {
         let revision = self.store.revision() + 1;
         self.deepest.clone().unwrap_or_else(|| self.failure(revision, Cause::NoWriter))
     }

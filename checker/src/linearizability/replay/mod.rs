@@ -35,7 +35,7 @@ pub(in crate::linearizability) use choice_point::ChoicePoint;
 use demand::Demand;
 pub(super) use failure::revision_read;
 use matching::Survey;
-pub(crate) use outcome::{Cause, Ending, Failure, Placement};
+pub(crate) use outcome::{Cause, Ending, Placement, ReplayFailure};
 
 /// The operations and the evidence that a replay must agree with.
 #[derive(Clone, Copy)]
@@ -96,7 +96,7 @@ pub(crate) struct Replay<'a, 'b> {
     reversals: u64,
     /// The result of bipartite matching. Computed once, if the search backjumps often.
     survey: Option<Survey>,
-    deepest: Option<Failure>,
+    deepest: Option<ReplayFailure>,
     /// Number of revisions applied, including undone ones. Paces the invariant checks in debug builds.
     applied: u64,
 }
@@ -217,7 +217,7 @@ impl<'a, 'b> Replay<'a, 'b> {
         })
     }
 
-    fn refuted(mut self, failure: Failure) -> Ending {
+    fn refuted(mut self, failure: ReplayFailure) -> Ending {
         self.store.undo_to(self.ops.base);
         Ending::Refuted(failure, self.spent(), self.store)
     }

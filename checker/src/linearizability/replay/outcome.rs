@@ -40,7 +40,7 @@ impl Placement {
 
 /// The contradiction at the highest revision that the replay reached.
 #[derive(Clone, Debug)]
-pub(crate) struct Failure {
+pub(crate) struct ReplayFailure {
     pub(crate) revision: i64,
     pub(crate) cause: Cause,
     /// The revision and record index of the last write to the mismatched key, if known.
@@ -71,9 +71,9 @@ pub(crate) enum Cause {
 #[derive(Debug)]
 pub(crate) enum Ending {
     Placed(Placement),
-    Refuted(Failure, u64, Store),
+    Refuted(ReplayFailure, u64, Store),
     /// The budget ran out.
-    Exhausted(Failure, u64, Store),
+    Exhausted(ReplayFailure, u64, Store),
 }
 
 pub(super) struct Contradiction {

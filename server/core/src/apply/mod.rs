@@ -149,7 +149,7 @@ impl Batch {
                 meters.compaction_finished();
             }
         }
-        if probe::is_heard() {
+        if probe::is_installed() {
             report_hash(store, before)?;
             store.report_digest();
         }

@@ -17,7 +17,7 @@ use super::types::{
     Config, Index, MemberKind, Membership, Message, MessageBody, NodeId, Role, Status, Stored, Term,
 };
 use crate::planted;
-use crate::probe::{RaftEvent, talk};
+use crate::probe::{RaftEvent, raft_event};
 
 /// Responses received in an election so far: whether each member granted its vote.
 pub(super) type Votes = BTreeMap<NodeId, bool>;
@@ -174,7 +174,7 @@ impl Core {
 
     /// Advances the logical clock by one tick, which drives elections, heartbeats and stall detection.
     pub fn tick(&mut self) {
-        talk(|| RaftEvent::Tick(self.own()));
+        raft_event(|| RaftEvent::Tick(self.own()));
         self.election_elapsed_ticks += 1;
         self.age_forwarded_reads();
         self.check_disk_stall();

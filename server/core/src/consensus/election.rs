@@ -320,7 +320,7 @@ impl Core {
         let spread = shortest;
         let spread = if planted!("fixed_election_timeout") { 1 } else { spread };
         self.randomized_timeout_ticks = shortest + self.random.below(spread);
-        fact(Fact::Waits { ticks: self.randomized_timeout_ticks, timeout_ticks: shortest });
+        fact(Fact::TimeoutDrawn { ticks: self.randomized_timeout_ticks, timeout_ticks: shortest });
         self.report_membership();
     }
 

@@ -53,7 +53,7 @@ impl Core {
         let index = known.index.min(self.log.stable());
         if index > self.log.commit() && self.log.term_at(index) == Some(self.term) {
             probe!("consensus follower commits first");
-            fact(Fact::Vouched { index: known.index });
+            fact(Fact::CommitProven { index: known.index });
             self.commit_to(index);
         }
     }

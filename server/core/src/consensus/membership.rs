@@ -159,9 +159,9 @@ impl Core {
 
     /// Reports the membership in effect on this member to the simulator's observer.
     pub(super) fn report_membership(&self) {
-        if probe::is_heard() {
+        if probe::is_installed() {
             let (commit, members) = (self.log.commit(), self.membership.checksum());
-            probe::fact(probe::Fact::GoesBy { commit, members });
+            probe::fact(probe::Fact::UsesMembership { commit, members });
         }
     }
 

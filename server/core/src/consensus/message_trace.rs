@@ -2,7 +2,7 @@
 
 use super::core::Core;
 use super::types::{Index, Message, MessageBody, NodeId};
-use crate::probe::{MessageKind, MessageSummary, RaftEvent, RaftState, talk};
+use crate::probe::{MessageKind, MessageSummary, RaftEvent, RaftState, raft_event};
 
 impl Core {
     /// Returns the part of this member's Raft state that the observer records with each event.
@@ -26,13 +26,13 @@ impl Core {
 
     /// Returns the [`successor`](Core::successor) for a leadership transfer, and reports the choice to the simulator.
     pub fn heir(&self) -> Option<NodeId> {
-        self.successor().inspect(|heir| talk(|| RaftEvent::Chooses(self.own(), *heir)))
+        self.successor().inspect(|heir| raft_event(|| RaftEvent::Chooses(self.own(), *heir)))
     }
 }
 
 /// Reports a newly created outgoing message to the simulator's observer, and returns the message unchanged.
 pub(super) fn trace_sent(message: Message) -> Message {
-    talk(|| RaftEvent::Says(note(message.to, &message)));
+    raft_event(|| RaftEvent::Says(note(message.to, &message)));
     message
 }
 

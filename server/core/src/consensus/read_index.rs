@@ -21,7 +21,7 @@ use bytes::Bytes;
 
 use super::core::{Core, RoleState};
 use super::types::{Index, MessageBody, NodeId, ReadState};
-use crate::probe::{RaftEvent, talk};
+use crate::probe::{RaftEvent, raft_event};
 use crate::{planted, probe};
 
 /// The requesting member and the context that identifies its read.
@@ -120,7 +120,7 @@ impl Core {
 
     /// Handles a read index request from this member or from a follower.
     pub(super) fn on_read_index(&mut self, from: NodeId, context: Bytes) {
-        talk(|| RaftEvent::Asked(self.own(), (from, &context[..])));
+        raft_event(|| RaftEvent::Asked(self.own(), (from, &context[..])));
         let (commit, index) = (self.log.commit(), self.visible_index());
         // This member may have stepped down within the same term since the follower sent its request. The follower
         // retries when it learns of a new leader, or after an election timeout.
@@ -189,7 +189,7 @@ impl Core {
     }
 
     fn respond_to_read(&mut self, to: NodeId, context: Bytes, index: Index) {
-        talk(|| RaftEvent::Confirms(self.own(), (to, &context[..]), index));
+        raft_event(|| RaftEvent::Confirms(self.own(), (to, &context[..]), index));
         if to == self.config.id {
             self.outbox.reads.push(ReadState { context, index });
         } else {

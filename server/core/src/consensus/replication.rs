@@ -310,7 +310,10 @@ impl Core {
             let crc = entry.payload.crc();
             fact(Fact::Committed { index: entry.index, term: entry.term, crc });
             if let Payload::Membership { membership, .. } = &entry.payload {
-                fact(Fact::ChangesMembers { index: entry.index, members: membership.checksum() });
+                fact(Fact::MembershipCommitted {
+                    index: entry.index,
+                    members: membership.checksum(),
+                });
                 changed = Some((entry.index, membership.clone()));
             }
         }

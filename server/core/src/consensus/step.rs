@@ -6,7 +6,7 @@ use super::core::{Core, RoleState};
 use super::log::EntryId;
 use super::message_trace::note;
 use super::types::{Index, Message, MessageBody, NodeId, SafetyViolation};
-use crate::probe::{Fact, RaftEvent, fact, talk};
+use crate::probe::{Fact, RaftEvent, fact, raft_event};
 use crate::{planted, probe};
 
 impl Core {
@@ -14,11 +14,11 @@ impl Core {
     pub fn step(&mut self, message: Message) {
         let is_heard = message.to == self.config.id && self.outbox.broken.is_none();
         if is_heard {
-            talk(|| RaftEvent::Hears(self.own(), note(message.from, &message)));
+            raft_event(|| RaftEvent::Hears(self.own(), note(message.from, &message)));
         }
         self.on_message(message);
         if is_heard && self.outbox.broken.is_none() {
-            talk(|| RaftEvent::Acted(self.term));
+            raft_event(|| RaftEvent::Acted(self.term));
         }
         self.check_after_event();
     }
@@ -29,7 +29,7 @@ impl Core {
             return;
         }
         if let Some(index) = commit_limit(&message.body) {
-            fact(Fact::Vouched { index });
+            fact(Fact::CommitProven { index });
         }
         if let MessageBody::Snapshot { mark } = message.body {
             return self.install(message.from, message.term, mark);

@@ -196,7 +196,7 @@ impl StoreError {
 /// Any task that uses the failed store may be the one that stops the member, so each must see the original corruption:
 /// the next process repairs the state only if corruption was the recorded reason for stopping.
 #[derive(Default)]
-pub(super) struct Failure {
+pub(super) struct ErrorLatch {
     first: OnceLock<FirstError>,
 }
 
@@ -216,7 +216,7 @@ impl FirstError {
     }
 }
 
-impl Failure {
+impl ErrorLatch {
     pub(super) fn note(&self, error: &StoreError) {
         self.first.get_or_init(|| FirstError::of(error));
     }
@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn whoever_comes_after_a_corruption_hears_of_it() {
-        let failure = Failure::default();
+        let failure = ErrorLatch::default();
         failure.check().unwrap();
         failure.note(&StoreError::Corrupt("a page".to_owned()));
         failure.note(&StoreError::Failed);
@@ -247,7 +247,7 @@ mod tests {
     #[test]
     fn later_callers_see_the_original_unreadable_sector() {
         let read = Unreadable { path: "state.redb".to_owned(), offset: 0, len: 512 };
-        let failure = Failure::default();
+        let failure = ErrorLatch::default();
         failure.note(&StoreError::Storage(read.into()));
         let error = failure.check().unwrap_err();
         assert!(error.is_unreadable() && !error.is_corruption());
@@ -259,7 +259,7 @@ mod tests {
 
     #[test]
     fn a_store_that_failed_on_a_record_offers_no_repair_of_it() {
-        let (failure, revision) = (Failure::default(), Revision { main: 7, sub: 1 });
+        let (failure, revision) = (ErrorLatch::default(), Revision { main: 7, sub: 1 });
         failure.note(&StoreError::Record { revision, reason: "rot".to_owned() });
         let heard = failure.check();
         assert!(matches!(heard, Err(StoreError::Corrupt(reason)) if reason == "revision 7.1: rot"));

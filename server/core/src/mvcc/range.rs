@@ -79,7 +79,7 @@ impl View<'_> {
         let found = self.index.range(&request.range, revision).inspect(|_| visited += 1);
         let mut entries: Vec<IndexEntry> =
             found.filter(|entry| within_bounds(request, entry)).take(wanted).collect();
-        worked(visited);
+        records_read(visited);
         if planted!("count_stops_at_limit") {
             response.count = response.count.min(visited as i64);
         }
@@ -300,8 +300,8 @@ fn within_bounds(request: &RangeRequest, entry: &IndexEntry) -> bool {
 const KEYS_PER_RECORD: u64 = 16;
 
 /// Reports the cost of visiting `keys` index keys to the simulator.
-fn worked(keys: u64) {
-    crate::probe::worked(keys / KEYS_PER_RECORD);
+fn records_read(keys: u64) {
+    crate::probe::records_read(keys / KEYS_PER_RECORD);
 }
 
 /// Stably sorts entries that are in key order.

@@ -188,7 +188,7 @@ pub fn open<'a, T: Deserialize<'a>>(salt: &[u8], sealed: &'a [u8]) -> Result<T, 
 
 /// Verifies the output of [`seal`] and returns the payload after the checksum.
 fn checked<'a>(salt: &[u8], sealed: &'a [u8]) -> Result<&'a [u8], String> {
-    crate::probe::worked(1);
+    crate::probe::records_read(1);
     let (crc, body) = sealed.split_first_chunk::<4>().ok_or("too short to hold a checksum")?;
     let (stored, computed) =
         (u32::from_le_bytes(*crc), crc32c::crc32c_append(crc32c::crc32c(salt), body));

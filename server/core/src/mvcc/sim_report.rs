@@ -11,8 +11,8 @@ use crate::probe::{self, Fact};
 impl Store {
     /// Reports the applied index and the digest of a store that was just opened or installed.
     pub fn tell_standing(&self) {
-        probe::fact(Fact::StandsAt { index: self.applied().index });
-        if probe::is_heard() {
+        probe::fact(Fact::StoreOpened { index: self.applied().index });
+        if probe::is_installed() {
             self.report_digest();
         }
     }

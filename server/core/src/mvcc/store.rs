@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 use bytes::Bytes;
 
-use super::error::Failure;
+use super::error::ErrorLatch;
 use super::memory::{AppliedMark, Memory};
 use super::range::View;
 use super::read_state::{Published, ReadState};
@@ -37,7 +37,7 @@ pub struct Store {
     /// The state published to readers, as of the last batch.
     shown: Published,
     /// Set after an error that may have left memory and file inconsistent.
-    failure: Failure,
+    failure: ErrorLatch,
     /// See [`Store::want_previous`].
     wants_previous: AtomicBool,
     /// Serializes writes to the backend. Lock it before `memory`.
@@ -77,7 +77,7 @@ impl Store {
             limits,
             shown: Published::new(&mut memory),
             memory: RwLock::new(memory),
-            failure: Failure::default(),
+            failure: ErrorLatch::default(),
             wants_previous: AtomicBool::new(true),
             storing: Mutex::new(()),
             meters: None,

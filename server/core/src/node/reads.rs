@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::event::{NodeError, ReadWaiter};
 use crate::consensus::types::{Index, NodeId};
-use crate::probe::{RaftEvent, talk};
+use crate::probe::{RaftEvent, raft_event};
 use crate::{planted, probe};
 
 /// The pending linearizable reads: waiting for the next round, in the current round, or waiting for the applier.
@@ -86,9 +86,9 @@ impl Reads {
         }
         let context = self.fresh_context();
         if self.round.is_none() {
-            talk(|| RaftEvent::BeginsReads);
+            raft_event(|| RaftEvent::BeginsReads);
         }
-        talk(|| RaftEvent::Seeks(&context[..]));
+        raft_event(|| RaftEvent::Seeks(&context[..]));
         let first = self.retry_ticks;
         let round = self.round.get_or_insert_with(|| Round {
             contexts: vec![],
@@ -114,7 +114,7 @@ impl Reads {
                 probe!("read index answered for an earlier attempt");
             }
             self.confirmed.push((index, round.waiters));
-            talk(|| RaftEvent::Finds(&context[..]));
+            raft_event(|| RaftEvent::Finds(&context[..]));
         }
     }
 

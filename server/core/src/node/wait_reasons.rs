@@ -147,7 +147,7 @@ impl Reminder {
             self.0 = Some((now, kind));
             let message = wait.explain(member);
             tracing::warn!("{message}");
-            probe::explains(&message);
+            probe::wait_reason(&message);
             fact(Fact::Other { what: "waits", number: 0 });
         }
     }

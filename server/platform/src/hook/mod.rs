@@ -15,8 +15,8 @@ use std::sync::OnceLock;
 pub use faults::{ALTERED_ID, StatePart, alteration, held, stallable, threshold};
 #[doc(hidden)]
 pub use key_digests::{KeyDigests, state_keys};
-pub use raft_events::{MessageKind, MessageSummary, RaftEvent, RaftState, talk};
-pub use status::{Follower, MemberStatus, TracedMessage, is_watched, said, stands};
+pub use raft_events::{MessageKind, MessageSummary, RaftEvent, RaftState, raft_event};
+pub use status::{Follower, MemberStatus, TracedMessage, is_tracing, report_status, trace_message};
 pub use storage_events::{StorageEvent, storage, true_time_ns};
 pub use tables::{TableCommand, Tables};
 
@@ -25,7 +25,7 @@ pub trait Hook: Send + Sync {
     /// Records one hit of the probe `name`, which marks a rare code path.
     fn probe(&self, name: &'static str);
     /// Records the number of records read, or keys visited, by a storage job.
-    fn worked(&self, records: u64);
+    fn records_read(&self, records: u64);
     /// Records an event that the simulator checks against cluster-wide invariants.
     fn fact(&self, fact: Fact);
     /// Returns whether the planted bug is enabled in the calling member.
@@ -41,7 +41,7 @@ pub trait Hook: Send + Sync {
         None
     }
     /// Records the message with which the member says why it waits.
-    fn explains(&self, _message: &str) {}
+    fn wait_reason(&self, _message: &str) {}
     /// Returns the part of its state that the member must alter now, if any.
     fn alteration(&self) -> Option<StatePart> {
         None
@@ -50,20 +50,20 @@ pub trait Hook: Send + Sync {
     fn threshold_factor(&self, _name: &'static str) -> Option<u64> {
         None
     }
-    /// Returns whether this run is being traced, which enables [`Hook::said`].
-    fn is_watching(&self) -> bool {
+    /// Returns whether this run is being traced, which enables [`Hook::trace_message`].
+    fn is_tracing(&self) -> bool {
         false
     }
-    /// Returns whether members should report their status through [`Hook::stands`].
-    fn is_asking(&self) -> bool {
-        self.is_watching()
+    /// Returns whether members should report their status through [`Hook::report_status`].
+    fn wants_status(&self) -> bool {
+        self.is_tracing()
     }
     /// Records a Raft message that the member sent or received, for display in a trace.
-    fn said(&self, _said: &TracedMessage<'_>) {}
+    fn trace_message(&self, _message: &TracedMessage<'_>) {}
     /// Records a Raft event of the member, for the protocol checks.
-    fn talk(&self, _talk: &RaftEvent<'_>) {}
+    fn raft_event(&self, _talk: &RaftEvent<'_>) {}
     /// Records the member's current status.
-    fn stands(&self, _standing: MemberStatus) {}
+    fn report_status(&self, _standing: MemberStatus) {}
     /// Records the name and checksum of each part of the state that the next [`Fact::Digested`] covers.
     fn state_parts(&self, _parts: &[(&'static str, u32)]) {}
     /// Records the keys of that state.
@@ -93,14 +93,14 @@ pub enum Fact {
         term: u64,
     },
     /// The member picked a new randomized election timeout.
-    Waits {
+    TimeoutDrawn {
         /// The randomized timeout, in ticks.
         ticks: u32,
         /// The configured election timeout, in ticks.
         timeout_ticks: u32,
     },
     /// The member is about to handle a message that can advance its commit index.
-    Vouched {
+    CommitProven {
         /// The highest index that the message proves to be committed and to match the sender's log.
         index: u64,
     },
@@ -121,14 +121,14 @@ pub enum Fact {
         crc: u32,
     },
     /// The member considers a membership change entry committed.
-    ChangesMembers {
+    MembershipCommitted {
         /// The entry's index.
         index: u64,
         /// CRC32C of the voters and learners after the change.
         members: u32,
     },
     /// The membership configuration that the member currently uses.
-    GoesBy {
+    UsesMembership {
         /// The member's commit index.
         commit: u64,
         /// CRC32C of the voters and learners.
@@ -164,7 +164,7 @@ pub enum Fact {
     /// The member lost its WAL and starts a new one, so its earlier votes and acknowledgements no longer hold.
     BeginsNewLog,
     /// The member opened its store, or replaced it with a snapshot.
-    StandsAt {
+    StoreOpened {
         /// The store's applied index.
         index: u64,
     },
@@ -209,14 +209,14 @@ pub fn reached(name: &'static str) {
 
 /// Reports the number of records read, or keys visited, by a storage job, so that the simulator can charge CPU time
 /// for the job.
-pub fn worked(records: u64) {
+pub fn records_read(records: u64) {
     if let Some(hook) = HOOK.get() {
-        hook.worked(records);
+        hook.records_read(records);
     }
 }
 
 /// Returns whether a hook is installed. Callers use it to skip building expensive facts in production.
-pub fn is_heard() -> bool {
+pub fn is_installed() -> bool {
     HOOK.get().is_some()
 }
 
@@ -227,11 +227,11 @@ pub fn fact(fact: Fact) {
     }
 }
 
-/// Reports the message with which a member says why it waits. See [`Hook::explains`].
+/// Reports the message with which a member says why it waits. See [`Hook::wait_reason`].
 #[doc(hidden)]
-pub fn explains(message: &str) {
+pub fn wait_reason(message: &str) {
     if let Some(hook) = HOOK.get() {
-        hook.explains(message);
+        hook.wait_reason(message);
     }
 }
 

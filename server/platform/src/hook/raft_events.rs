@@ -118,8 +118,8 @@ pub enum RaftEvent<'a> {
 }
 
 /// Reports a Raft event, if a hook is installed.
-pub fn talk<'a>(talk: impl FnOnce() -> RaftEvent<'a>) {
+pub fn raft_event<'a>(event: impl FnOnce() -> RaftEvent<'a>) {
     if let Some(hook) = HOOK.get() {
-        hook.talk(&talk());
+        hook.raft_event(&event());
     }
 }

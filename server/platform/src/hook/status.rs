@@ -71,20 +71,20 @@ pub struct TracedMessage<'a> {
 }
 
 /// Returns whether the simulator is tracing this run.
-pub fn is_watched() -> bool {
-    HOOK.get().is_some_and(|hook| hook.is_watching())
+pub fn is_tracing() -> bool {
+    HOOK.get().is_some_and(|hook| hook.is_tracing())
 }
 
 /// Reports a Raft message, if the run is traced.
-pub fn said(said: &TracedMessage<'_>) {
-    if let Some(hook) = HOOK.get().filter(|hook| hook.is_watching()) {
-        hook.said(said);
+pub fn trace_message(message: &TracedMessage<'_>) {
+    if let Some(hook) = HOOK.get().filter(|hook| hook.is_tracing()) {
+        hook.trace_message(message);
     }
 }
 
 /// Reports the calling member's status, if the simulator requests it.
-pub fn stands(describe: impl FnOnce() -> MemberStatus) {
-    if let Some(hook) = HOOK.get().filter(|hook| hook.is_asking()) {
-        hook.stands(describe());
+pub fn report_status(describe: impl FnOnce() -> MemberStatus) {
+    if let Some(hook) = HOOK.get().filter(|hook| hook.wants_status()) {
+        hook.report_status(describe());
     }
 }

@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 
 use super::changes::Changes;
 use super::queue::{Acquired, Contender, delete, oldest, only_if, put, single};
-use super::{Concurrency, Failure, QueueView, queue_range};
+use super::{Concurrency, QueueError, QueueView, queue_range};
 use crate::api::access::{Credentials, authorize, open};
 use crate::api::response::{header, read};
 use crate::api::{Refusal, require_leader};
@@ -27,8 +27,8 @@ impl Concurrency {
         call: Call<'_>,
         leader: Option<&pb::LeaderKey>,
         op: impl FnOnce(&pb::LeaderKey) -> RequestOp,
-    ) -> Result<TxnResponse, Failure> {
-        let leader = leader.ok_or(Failure::MissingLeader)?;
+    ) -> Result<TxnResponse, QueueError> {
+        let leader = leader.ok_or(QueueError::MissingLeader)?;
         if leader.key.is_empty() {
             return Err(Refusal::EmptyKey.into());
         }
@@ -46,7 +46,7 @@ impl Concurrency {
         credentials: &Credentials,
         call: Call<'_>,
         name: &[u8],
-    ) -> Result<(QueueView, i64, Option<KeyValue>), Failure> {
+    ) -> Result<(QueueView, i64, Option<KeyValue>), QueueError> {
         let permit = authorize(&self.node, credentials, call).await?;
         self.node.read_index().await?;
         let range = queue_range(name);
@@ -57,7 +57,7 @@ impl Concurrency {
 }
 
 /// Returns the local store's revision, and the first key of `queue`.
-async fn first(node: &Handle, queue: &KeyRange) -> Result<(i64, Option<KeyValue>), Failure> {
+async fn first(node: &Handle, queue: &KeyRange) -> Result<(i64, Option<KeyValue>), QueueError> {
     let request = oldest(queue);
     let found = read(node, move |store| store.range(&request)).await?;
     Ok((found.revision, found.kvs.into_iter().next()))
@@ -94,8 +94,8 @@ impl election_server::Election for Concurrency {
         let done = match self.as_leader(&credentials, call, leader, op).await {
             Ok(done) if done.succeeded => done,
             // A missing key passes the comparison with revision 0.
-            Ok(_) | Err(Failure::Refused(Refusal::KeyNotFound)) => {
-                return Err(Failure::NotLeader.into());
+            Ok(_) | Err(QueueError::Refused(Refusal::KeyNotFound)) => {
+                return Err(QueueError::NotLeader.into());
             }
             Err(failure) => return Err(failure.into()),
         };
@@ -109,7 +109,7 @@ impl election_server::Election for Concurrency {
         let (credentials, request) = open(request);
         let (_, revision, kv) =
             self.current(&credentials, Call::Leader(&request), &request.name).await?;
-        Ok(Response::new(leader_response(&self.node, revision, kv.ok_or(Failure::NoLeader)?)))
+        Ok(Response::new(leader_response(&self.node, revision, kv.ok_or(QueueError::NoLeader)?)))
     }
 
     type ObserveStream = Pin<Box<dyn Stream<Item = Result<pb::LeaderResponse, Status>> + Send>>;
@@ -155,7 +155,7 @@ struct Observer {
 }
 
 impl Observer {
-    async fn next(&mut self) -> Result<pb::LeaderResponse, Failure> {
+    async fn next(&mut self) -> Result<pb::LeaderResponse, QueueError> {
         loop {
             if let Some(event) = self.events.pop_front() {
                 if event.kind() == EventKind::Put {
@@ -175,7 +175,7 @@ impl Observer {
     }
 
     /// Reads the leader and starts watching it. Returns its value if that is new. Without a leader, waits for a change.
-    async fn find_leader(&mut self) -> Result<Option<pb::LeaderResponse>, Failure> {
+    async fn find_leader(&mut self) -> Result<Option<pb::LeaderResponse>, QueueError> {
         let (revision, leader) = first(&self.node, &self.queue.range).await?;
         self.queue.confirm(&self.node)?;
         let Some(leader) = leader else {

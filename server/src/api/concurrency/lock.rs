@@ -6,7 +6,7 @@ use mettle_core::command::DeleteRangeRequest;
 use tonic::{Request, Response, Status};
 
 use super::queue::{Contender, single};
-use super::{Concurrency, Failure};
+use super::{Concurrency, QueueError};
 use crate::api::Refusal;
 use crate::api::access::{Credentials, authorize, open};
 use crate::api::response::header;
@@ -17,7 +17,7 @@ impl Concurrency {
         &self,
         credentials: Credentials,
         request: pb::UnlockRequest,
-    ) -> Result<i64, Failure> {
+    ) -> Result<i64, QueueError> {
         if request.key.is_empty() {
             return Err(Refusal::EmptyKey.into());
         }

@@ -10,7 +10,7 @@ use mettle_core::node::{Handle, NodeError};
 use tokio::sync::oneshot;
 
 use super::changes::Changes;
-use super::{Concurrency, Failure, QueueView, queue_range};
+use super::{Concurrency, QueueError, QueueView, queue_range};
 use crate::api::access::{Credentials, authorize};
 use crate::api::response::read;
 use crate::api::{Refusal, lease};
@@ -51,7 +51,7 @@ impl Concurrency {
         &self,
         credentials: Credentials,
         contender: Contender,
-    ) -> Result<Acquired, Failure> {
+    ) -> Result<Acquired, QueueError> {
         let (call, name, _, value) = contender.parts();
         // The transaction that joins the queue contains the name four times.
         let bytes = 4 * name.len() + value.len();
@@ -92,7 +92,7 @@ async fn join(
     node: &Handle,
     credentials: &Credentials,
     contender: &Contender,
-) -> Result<(QueueView, KeyValue, Option<i64>), Failure> {
+) -> Result<(QueueView, KeyValue, Option<i64>), QueueError> {
     let (call, name, lease, value) = contender.parts();
     let permit = authorize(node, credentials, call).await?;
     let lease =
@@ -123,7 +123,7 @@ async fn wait(
     queue: &mut QueueView,
     own: &KeyValue,
     first: Option<i64>,
-) -> Result<i64, Failure> {
+) -> Result<i64, QueueError> {
     if let Some(revision) = first {
         return Ok(revision);
     }
@@ -145,7 +145,7 @@ async fn wait(
         let is_queued = stored.is_some_and(|stored| stored.create_revision == own.create_revision);
         let is_queued = if planted!("lock_granted_after_lease_ended") { true } else { is_queued };
         match previous {
-            _ if !is_queued => return Err(Failure::SessionExpired),
+            _ if !is_queued => return Err(QueueError::SessionExpired),
             Some(previous) => {
                 let keys = [previous.key, own.key.clone()].map(single);
                 Changes::after(node, revision, &keys, false).next(queue).await?;

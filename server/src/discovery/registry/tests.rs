@@ -64,15 +64,15 @@ impl Registry for FailingRegistry {
         String::new()
     }
 
-    async fn size(&mut self) -> Result<Option<String>, Failure> {
-        Err(Failure::Transient("refused".to_owned()))
+    async fn size(&mut self) -> Result<Option<String>, RegistryError> {
+        Err(RegistryError::Transient("refused".to_owned()))
     }
 
-    async fn entries(&mut self) -> Result<Vec<Entry>, Failure> {
+    async fn entries(&mut self) -> Result<Vec<Entry>, RegistryError> {
         unreachable!("reading the size always fails first")
     }
 
-    async fn register(&mut self, _: &Entry) -> Result<(), Failure> {
+    async fn register(&mut self, _: &Entry) -> Result<(), RegistryError> {
         unreachable!("reading the size always fails first")
     }
 }

@@ -87,10 +87,10 @@ pub(crate) fn hear(fact: Fact) {
 }
 
 #[cfg(madsim)]
-pub(crate) fn talk(event: &RaftEvent<'_>) {
+pub(crate) fn raft_event(event: &RaftEvent<'_>) {
     CASE.with_borrow_mut(|case| {
         if let Some(Case { rules, acting }) = case {
-            rules.talk(0, *acting, event, &NoDisks);
+            rules.raft_event(0, *acting, event, &NoDisks);
         }
     });
 }

@@ -245,11 +245,11 @@ impl Observer {
         if self.0.reports_status.load(Ordering::Relaxed) {
             self.check(member, Event::Usage(&standing));
         }
-        if !self.is_watching() {
+        if !self.is_tracing() {
             return;
         }
         let now_ns = self.0.environment.now_ns();
-        let news = self.state().standings.stands(now_ns, member, standing);
+        let news = self.state().standings.update(now_ns, member, standing);
         for words in news {
             self.trace(member, Topic::Raft, format_args!("{words}"));
         }
@@ -314,7 +314,7 @@ impl Hook for Observer {
         }
     }
 
-    fn worked(&self, records: u64) {
+    fn records_read(&self, records: u64) {
         if !self.0.charges {
             return;
         }
@@ -394,7 +394,7 @@ impl Hook for Observer {
         }
     }
 
-    fn explains(&self, message: &str) {
+    fn wait_reason(&self, message: &str) {
         self.spare_explains(message);
     }
 
@@ -402,17 +402,17 @@ impl Hook for Observer {
         self.0.environment.now_ns()
     }
 
-    fn talk(&self, talk: &RaftEvent<'_>) {
+    fn raft_event(&self, event: &RaftEvent<'_>) {
         if core_cases::is_playing() {
-            return core_cases::talk(talk);
+            return core_cases::raft_event(event);
         }
-        let Some(member) = self.current_member() else { return self.spare_event(talk) };
+        let Some(member) = self.current_member() else { return self.spare_event(event) };
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
-        if let RaftEvent::Tick(own) = talk {
+        if let RaftEvent::Tick(own) = event {
             state.track_voters(now_ns, member, own);
         }
-        state.rules.talk(now_ns, member, talk, &self.0.environment.disk);
+        state.rules.raft_event(now_ns, member, event, &self.0.environment.disk);
     }
 
     fn planted(&self, bug: &'static str) -> bool {
@@ -462,16 +462,16 @@ impl Hook for Observer {
         (stream.below(1000) < self.0.thresholds_permille).then(|| 1 << stream.below(5))
     }
 
-    fn is_watching(&self) -> bool {
+    fn is_tracing(&self) -> bool {
         !core_cases::is_playing() && self.0.environment.trace.is_watched()
     }
 
-    fn is_asking(&self) -> bool {
+    fn wants_status(&self) -> bool {
         let wants_status = self.0.has_faults || self.0.reports_status.load(Ordering::Relaxed);
-        (wants_status && !core_cases::is_playing()) || self.is_watching()
+        (wants_status && !core_cases::is_playing()) || self.is_tracing()
     }
 
-    fn said(&self, said: &TracedMessage<'_>) {
+    fn trace_message(&self, said: &TracedMessage<'_>) {
         let Some(member) = self.current_member() else { return self.spare_message(said) };
         let now_ns = self.0.environment.now_ns();
         let mut state = self.state();
@@ -490,7 +490,7 @@ impl Hook for Observer {
         }
     }
 
-    fn stands(&self, standing: MemberStatus) {
+    fn report_status(&self, standing: MemberStatus) {
         let Some(member) = self.current_member() else { return self.spare_status(standing) };
         self.report_status(member, standing);
     }

@@ -99,15 +99,15 @@ impl Rules {
     }
 
     /// Checks a Raft event that `member` reports at `now_ns`.
-    pub fn talk(
+    pub fn raft_event(
         &mut self,
         now_ns: u64,
         member: Member,
-        talk: &RaftEvent<'_>,
+        event: &RaftEvent<'_>,
         media: &dyn WalSource,
     ) {
-        self.history.candidacy(now_ns, member, talk);
-        self.check(now_ns, member, Event::Raft(talk), media);
+        self.history.candidacy(now_ns, member, event);
+        self.check(now_ns, member, Event::Raft(event), media);
     }
 
     /// Passes an event to each [`Check`](crate::check::Check).

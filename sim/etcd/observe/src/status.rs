@@ -100,7 +100,7 @@ impl StatusTracker {
     }
 
     /// Records a member's current status, and returns a trace line for each change.
-    pub fn stands(&mut self, now_ns: u64, member: Member, now: MemberStatus) -> Vec<String> {
+    pub fn update(&mut self, now_ns: u64, member: Member, now: MemberStatus) -> Vec<String> {
         let before = self.latest.get(&member).cloned().unwrap_or_default();
         let mut news = Vec::new();
         if (before.role, before.term, before.leader) != (now.role, now.term, now.leader) {
@@ -173,13 +173,13 @@ mod tests {
         let mut standings = named();
         let follows =
             MemberStatus { role: "follower", term: 7, leader: 0xa1, ..MemberStatus::default() };
-        assert_eq!(standings.stands(5, M2, follows.clone()), ["follower in term 7 of m1"]);
-        assert!(standings.stands(6, M2, follows.clone()).is_empty());
+        assert_eq!(standings.update(5, M2, follows.clone()), ["follower in term 7 of m1"]);
+        assert!(standings.update(6, M2, follows.clone()).is_empty());
         let further = MemberStatus { commit: 44, applied: 1, revision: 2, ..follows.clone() };
         let news = ["commits 1..44", "applies 1, revision 2"];
-        assert_eq!(standings.stands(7, M2, further), news);
+        assert_eq!(standings.update(7, M2, further), news);
         let leads = MemberStatus { role: "leader", term: 8, leader: 0xa2, ..follows };
-        assert_eq!(standings.stands(9, M2, leads), ["leader in term 8"]);
+        assert_eq!(standings.update(9, M2, leads), ["leader in term 8"]);
         let roles = standings.take_roles();
         assert_eq!(
             roles.iter().map(|role| (role.at_ns, role.leader)).collect::<Vec<_>>(),
@@ -194,12 +194,12 @@ mod tests {
         let mut standings = named();
         let follows = MemberStatus { role: "follower", term: 7, ..MemberStatus::default() };
         standings.starts(M2);
-        standings.stands(1, M2, follows.clone());
+        standings.update(1, M2, follows.clone());
         // The second incarnation exits before it reports a status.
         standings.starts(M2);
         standings.starts(M2);
-        standings.stands(2, M2, follows.clone());
-        standings.stands(3, M1, follows);
+        standings.update(2, M2, follows.clone());
+        standings.update(3, M1, follows);
         let boots: Vec<_> = standings.take_roles().iter().map(|role| role.life).collect();
         assert_eq!(boots, [Some(1), Some(3), None]);
     }
@@ -209,7 +209,7 @@ mod tests {
         let mut standings = named();
         for (at_ns, commit) in [(0, 1), (STEP_NS - 1, 2), (STEP_NS, 3), (STEP_NS + 5, 4)] {
             let status = MemberStatus { commit, durable: 9, ..MemberStatus::default() };
-            standings.stands(at_ns, M1, status);
+            standings.update(at_ns, M1, status);
         }
         let progress = standings.take_progress();
         let steps: Vec<(u64, u64)> =

@@ -20,7 +20,7 @@ use crate::parent::{self, Program, RunJob};
 const FAILURES_MAX: u64 = 3;
 
 #[derive(Debug, Serialize)]
-struct Failure {
+struct FailedCrashPoint {
     #[serde(flatten)]
     point: Point,
     policy: &'static str,
@@ -40,7 +40,7 @@ struct Summary {
     runs: u64,
     /// The runs that passed, but whose crash did not happen.
     not_reached: u64,
-    failures: Vec<Failure>,
+    failures: Vec<FailedCrashPoint>,
 }
 
 struct Search<'a> {
@@ -160,7 +160,7 @@ impl Search<'_> {
         let brief = reason.lines().next().unwrap_or_default();
         self.console.text(&format!("{point}\n  {brief}\n  {}", repro::shrink(&report)));
         let report = report.display().to_string();
-        self.summary.failures.push(Failure { point, policy, reason, report, exit_code });
+        self.summary.failures.push(FailedCrashPoint { point, policy, reason, report, exit_code });
         Ok(())
     }
 }

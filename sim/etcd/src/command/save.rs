@@ -26,6 +26,6 @@ pub(super) fn write(plan: &Plan, path: &Path) -> Result<(), HarnessError> {
     if text.len() > SAVED_BYTES_MAX {
         return Err(HarnessError::PlanTooLarge { bytes: text.len() });
     }
-    mettle_output::write_with_parents(path, mettle_output::Kind::SavedPlan, text)
+    mettle_output::write_with_parents(path, mettle_output::OutputKind::SavedPlan, text)
         .map_err(|cause| HarnessError::Path { path: path.to_owned(), cause })
 }

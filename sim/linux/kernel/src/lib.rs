@@ -20,7 +20,7 @@ pub use kernel::{
     CPUS, DATA_DIR, ETC_DIR, Executable, Failure, InitialFile, Kernel, KernelLock, Outcome, Root,
     Sys, descriptor, errno, escape, process, resolve, scheduler, signal, unsupported,
 };
-pub use outcome::{Event, ExitStatus, HAS_SHARED_WAKEUP, Notice, Totals};
+pub use outcome::{Event, ExitStatus, Notice, Totals};
 pub use raw::{Arg, Call, Memory, with_memory};
 
 /// The path of this file in backtraces.

@@ -1,12 +1,5 @@
 //! What the kernel reports: events, exit statuses and counters.
 
-use std::sync::atomic::AtomicBool;
-
-/// Whether a node has woken a thread of another node through memory, in this process's only run.
-///
-/// It is not in [`Totals`], because that released type cannot grow.
-pub static HAS_SHARED_WAKEUP: AtomicBool = AtomicBool::new(false);
-
 /// Something that a simulated process does, at which a fault can aim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
@@ -87,4 +80,6 @@ pub struct Totals {
     pub bytes_written: u64,
     /// Bytes sent over TCP and UDP.
     pub bytes_sent: u64,
+    /// Whether a node has woken a thread of another node through memory.
+    pub has_shared_wakeup: bool,
 }

@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::backend::panic::{NO_MESSAGE, describe};
-use crate::raw::message::{self, Kind};
+use crate::raw::message::{self, MessageKind};
 use crate::raw::{self, PanicHandlers};
 
 /// Most replies fit in a buffer of this size, in bytes.
@@ -22,7 +22,7 @@ thread_local! {
 /// Runs `main` as [`World::start`](crate::World::start) would, on a thread with this name.
 pub fn run(name: String, main: impl FnOnce() -> String + Send + 'static) -> ! {
     raw::isolate(PanicHandlers { may_unwind, panicked }).expect("a handler can be installed");
-    UNWINDS.store(message::send(Kind::Started, &[], &mut []) == 1, Ordering::Relaxed);
+    UNWINDS.store(message::send(MessageKind::Started, &[], &mut []) == 1, Ordering::Relaxed);
     std::panic::set_hook(Box::new(|panic| {
         if !UNWINDS.load(Ordering::Relaxed) {
             panicked(Some(&describe(panic)));
@@ -31,17 +31,17 @@ pub fn run(name: String, main: impl FnOnce() -> String + Send + 'static) -> ! {
     }));
     // On this thread, libtest would catch a panic.
     let builder = std::thread::Builder::new().name(name).stack_size(raw::MAIN_STACK_BYTES);
-    let thread = builder.spawn(|| message::send(Kind::Returned, main().as_bytes(), &mut []));
+    let thread = builder.spawn(|| message::send(MessageKind::Returned, main().as_bytes(), &mut []));
     raw::exit_now(thread.expect("a simulated process starts").join().is_err().into())
 }
 
 /// Passes a request of at most 64 MiB to the process's server, and returns the reply. It counts as a system call.
 pub fn ask(request: &[u8]) -> Vec<u8> {
     let mut reply = vec![0; REPLY_BYTES];
-    let len = message::send(Kind::Request, request, &mut reply);
+    let len = message::send(MessageKind::Request, request, &mut reply);
     reply.resize(len, 0);
     if len > REPLY_BYTES {
-        message::send(Kind::LongReply, request, &mut reply);
+        message::send(MessageKind::LongReply, request, &mut reply);
     }
     reply
 }
@@ -58,12 +58,12 @@ fn may_unwind(is_caught: bool) -> bool {
     }
     let unwinds = UNWINDS.load(Ordering::Relaxed);
     if unwinds {
-        message::send(Kind::Caught, take_message(None).as_bytes(), &mut []);
+        message::send(MessageKind::Caught, take_message(None).as_bytes(), &mut []);
     }
     unwinds
 }
 
 fn panicked(payload: Option<&str>) -> ! {
-    message::send_with_stack(Kind::Panicked, take_message(payload).as_bytes());
+    message::send_with_stack(MessageKind::Panicked, take_message(payload).as_bytes());
     raw::exit_now(1)
 }

@@ -22,7 +22,7 @@ struct Line {
 
 #[derive(Deserialize)]
 struct Assertion {
-    assert_type: Kind,
+    assert_type: AssertionKind,
     message: String,
     /// It is false in the list at the start.
     hit: bool,
@@ -36,7 +36,7 @@ struct Assertion {
 
 #[derive(Clone, Copy, PartialEq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-enum Kind {
+enum AssertionKind {
     Always,
     Sometimes,
     Reachability,
@@ -47,8 +47,8 @@ impl Assertion {
     fn violation(&self, host: Host) -> Option<String> {
         let what = match self.assert_type {
             _ if !self.hit => return None,
-            Kind::Always if !self.condition => "is false",
-            Kind::Reachability if !self.must_hit => "is reached",
+            AssertionKind::Always if !self.condition => "is false",
+            AssertionKind::Reachability if !self.must_hit => "is reached",
             _ => return None,
         };
         let has_details =
@@ -93,8 +93,8 @@ impl Run {
             self.report(&mut state, violation(ALWAYS, self.world.now_ns(), None, reason));
             return;
         }
-        let holds =
-            assertion.hit && (assertion.condition || assertion.assert_type == Kind::Reachability);
+        let holds = assertion.hit
+            && (assertion.condition || assertion.assert_type == AssertionKind::Reachability);
         if assertion.must_hit {
             *state.assertions.entry(quote(&assertion.message)).or_default() += u64::from(holds);
         }
@@ -104,7 +104,7 @@ impl Run {
                 format!("the programs have more than {ASSERTIONS_MAX} different assertions"),
             );
         }
-        if holds && assertion.assert_type == Kind::Always {
+        if holds && assertion.assert_type == AssertionKind::Always {
             state.count_check(ALWAYS);
         }
         drop(state);

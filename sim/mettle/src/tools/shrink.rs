@@ -158,7 +158,7 @@ pub(super) fn add_to_page(
     let added = std::fs::read_to_string(&path).and_then(|page| {
         mettle_output::write(
             &path,
-            mettle_output::Kind::Page,
+            mettle_output::OutputKind::Page,
             html::learns(&page, addition, data).unwrap_or(page),
         )
     });

@@ -282,7 +282,7 @@ impl Summary {
     /// A crash tests the recovery, even if it loses no data.
     fn has_crashed(&self) -> bool {
         let is_crash = |word: &str| {
-            fault::named(word).is_some_and(|(_, kind)| kind.meanwhile == ProcessState::Down)
+            fault::named(word).is_some_and(|(_, kind)| kind.process_state == ProcessState::Down)
         };
         self.fired.iter().any(|(word, times)| *times > 0 && is_crash(word))
     }

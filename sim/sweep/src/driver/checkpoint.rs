@@ -13,7 +13,7 @@ use mettle_scenarios::planted::Plant;
 use serde::{Deserialize, Serialize};
 
 use super::Review;
-use super::failures::{Kind, ShrinkOutcome, Shrunk};
+use super::failures::{BucketKey, ShrinkOutcome, Shrunk};
 use super::schedule::Schedule;
 use super::stopped::Stopped;
 use super::tally::Tally;
@@ -141,7 +141,8 @@ impl Checkpoint {
             review.add(run);
             let is_example = tally.add(run).is_first;
             let is_own = |shrink: &&Shrink| run.report.as_ref() == Some(&shrink.example);
-            if let (Some(shrink), Some(kind)) = (self.shrinks.iter().find(is_own), Kind::of(run))
+            if let (Some(shrink), Some(kind)) =
+                (self.shrinks.iter().find(is_own), BucketKey::of(run))
                 && (is_example || !tally.failures.is_shrunk(&kind))
             {
                 tally.failures.shrunk(kind, ShrinkOutcome::Run(shrink.shrunk.clone()));

@@ -28,7 +28,7 @@ const REPORTS_MAX: usize = 60;
 
 /// The key of a bucket.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(super) struct Kind {
+pub(super) struct BucketKey {
     /// The failed check and its normalized message.
     #[serde(flatten)]
     pub(super) bucket: Bucket,
@@ -42,9 +42,9 @@ pub(super) struct Kind {
     tests: Vec<String>,
 }
 
-impl Kind {
+impl BucketKey {
     /// Returns the bucket key of a run, if it failed.
-    pub(super) fn of(ended: &RunRecord) -> Option<Kind> {
+    pub(super) fn of(ended: &RunRecord) -> Option<BucketKey> {
         let (_, finding) = ended.finding()?;
         let tests = match &ended.judged {
             Outcome::Verdict(verdict) => verdict.directed_tests.clone(),
@@ -54,19 +54,19 @@ impl Kind {
             Some(cause) => (cause.bucket.clone(), Vec::new()),
             None => (finding.bucket(), ended.faults.clone()),
         };
-        Some(Kind { bucket, faults, request: ended.request.clone(), tests })
+        Some(BucketKey { bucket, faults, request: ended.request.clone(), tests })
     }
 
     /// Returns whether two buckets share their limit of reports. Another RPC may have a bug of its own.
-    fn is_like(&self, other: &Kind) -> bool {
-        let is_streamed = |kind: &Kind| kind.request.iter().any(|it| it == "RangeStream");
+    fn is_like(&self, other: &BucketKey) -> bool {
+        let is_streamed = |kind: &BucketKey| kind.request.iter().any(|it| it == "RangeStream");
         self.bucket == other.bucket && is_streamed(self) == is_streamed(other)
     }
 }
 
 /// A run that did not pass.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Failure {
+pub(super) struct FailedRun {
     scenario: String,
     seed: u64,
     verdict: &'static str,
@@ -85,10 +85,10 @@ pub(super) struct Failure {
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Group {
     #[serde(flatten)]
-    pub(super) kind: Kind,
+    pub(super) kind: BucketKey,
     count: u64,
     /// The failure with the lowest seed.
-    first: Failure,
+    first: FailedRun,
     /// The result of shrinking the example, with `--shrink`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) shrunk: Option<ShrinkOutcome>,
@@ -132,22 +132,22 @@ pub(super) struct Placement {
 /// All failures of a sweep.
 #[derive(Debug, Default)]
 pub(super) struct Buckets {
-    failures: Vec<Failure>,
+    failures: Vec<FailedRun>,
     /// For each bucket, its number of failures, and the index of its example in `failures`.
-    kinds: BTreeMap<Kind, (u64, usize)>,
+    kinds: BTreeMap<BucketKey, (u64, usize)>,
     /// The buckets whose example may keep its report.
-    reported: Vec<Kind>,
+    reported: Vec<BucketKey>,
     /// The results of `--shrink` so far.
-    small: BTreeMap<Kind, ShrinkOutcome>,
+    small: BTreeMap<BucketKey, ShrinkOutcome>,
 }
 
 impl Buckets {
     /// Adds a run, if it failed.
     pub(super) fn add(&mut self, ended: &RunRecord) -> Placement {
-        let (Some((verdict, finding)), Some(kind)) = (ended.finding(), Kind::of(ended)) else {
+        let (Some((verdict, finding)), Some(kind)) = (ended.finding(), BucketKey::of(ended)) else {
             return Placement::default();
         };
-        let mut failure = Failure {
+        let mut failure = FailedRun {
             scenario: ended.scenario.clone(),
             seed: ended.seed,
             verdict,
@@ -175,23 +175,24 @@ impl Buckets {
 
     /// Returns whether a run failed, and [`Buckets::add`] would keep its report.
     pub(super) fn wants_report(&self, run: &RunRecord) -> bool {
-        Kind::of(run).is_some_and(|kind| self.would_be_example(run, &kind) && self.has_slot(&kind))
+        BucketKey::of(run)
+            .is_some_and(|kind| self.would_be_example(run, &kind) && self.has_slot(&kind))
     }
 
-    fn would_be_example(&self, run: &RunRecord, kind: &Kind) -> bool {
+    fn would_be_example(&self, run: &RunRecord, kind: &BucketKey) -> bool {
         let example = self.kinds.get(kind).map(|(_, index)| &self.failures[*index]);
         example.is_none_or(|first| (run.seed, &run.scenario) < (first.seed, &first.scenario))
     }
 
     /// Returns whether the limits allow the bucket a report.
-    fn has_slot(&self, kind: &Kind) -> bool {
+    fn has_slot(&self, kind: &BucketKey) -> bool {
         let alike = self.reported.iter().filter(|other| kind.is_like(other)).count();
         self.reported.contains(kind)
             || (alike < REPORTS_PER_MESSAGE && self.reported.len() < REPORTS_MAX)
     }
 
     /// Returns a bucket that is yet to be shrunk, and the report of its example.
-    pub(super) fn next_to_shrink(&self, shrinking: Shrinking) -> Option<(Kind, String)> {
+    pub(super) fn next_to_shrink(&self, shrinking: Shrinking) -> Option<(BucketKey, String)> {
         let buckets = self.groups();
         let candidates: Vec<&Group> = match shrinking {
             Shrinking::Never => return None,
@@ -204,22 +205,22 @@ impl Buckets {
     }
 
     /// Records the result of shrinking a bucket's example.
-    pub(super) fn shrunk(&mut self, kind: Kind, small: ShrinkOutcome) {
+    pub(super) fn shrunk(&mut self, kind: BucketKey, small: ShrinkOutcome) {
         self.small.insert(kind, small);
     }
 
-    pub(super) fn is_shrunk(&self, kind: &Kind) -> bool {
+    pub(super) fn is_shrunk(&self, kind: &BucketKey) -> bool {
         self.small.contains_key(kind)
     }
 
     /// Returns all failures in the order in which they were added.
-    pub(super) fn failures(&self) -> &[Failure] {
+    pub(super) fn failures(&self) -> &[FailedRun] {
         &self.failures
     }
 
     /// Returns all buckets, largest first.
     pub(super) fn groups(&self) -> Vec<Group> {
-        let group = |(kind, (count, first)): (&Kind, &(u64, usize))| Group {
+        let group = |(kind, (count, first)): (&BucketKey, &(u64, usize))| Group {
             kind: kind.clone(),
             count: *count,
             first: self.failures[*first].clone(),
@@ -273,7 +274,7 @@ pub(super) fn unreported(buckets: &[Group]) -> Option<String> {
 
 impl ShrinkOutcome {
     /// Formats the result as one line of progress output.
-    pub(super) fn line(&self, kind: &Kind) -> String {
+    pub(super) fn line(&self, kind: &BucketKey) -> String {
         match self {
             ShrinkOutcome::Run(shrunk) => {
                 format!("shrunk: {}: {}; {}", id(&kind.bucket.checker), shrunk.left, shrunk.repro)
@@ -298,7 +299,7 @@ impl Group {
 
     /// Converts the bucket for grouping by cause.
     pub(super) fn failure(&self) -> sweep::Failure {
-        let Failure { verdict, seed, reason, repro, report, .. } = &self.first;
+        let FailedRun { verdict, seed, reason, repro, report, .. } = &self.first;
         let mut failure = sweep::Failure::new(verdict, &self.kind.bucket, *seed, reason, repro);
         (failure.count, failure.report) = (self.count, report.clone());
         failure.request.clone_from(&self.kind.request);

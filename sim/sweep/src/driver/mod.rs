@@ -311,7 +311,7 @@ impl Books<'_> {
 
     fn shrunk(
         &mut self,
-        kind: failures::Kind,
+        kind: failures::BucketKey,
         report: &str,
         outcome: failures::ShrinkOutcome,
     ) -> Result<(), String> {

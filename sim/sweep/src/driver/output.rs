@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use mettle_checker::display::xml;
-use mettle_output::Kind;
+use mettle_output::OutputKind;
 use mettle_reports::sweep::{self, page};
 use mettle_reports::verdict::Status;
 use serde::Serialize;
@@ -67,9 +67,11 @@ impl Finished {
 impl Output<'_> {
     /// Fails if a result would replace a file that Mettle has not written.
     pub(super) fn check(&self, shard: Shard) -> Result<(), String> {
-        let junit = self.flags.junit.clone().map(|path| (path, Kind::Junit));
-        let night = self.flags.nightly.as_ref().map(|it| (it.join(nightly::PAGE), Kind::Page));
-        let mut files = [(self.page_path(shard), Kind::Page)].into_iter().chain(junit).chain(night);
+        let junit = self.flags.junit.clone().map(|path| (path, OutputKind::Junit));
+        let night =
+            self.flags.nightly.as_ref().map(|it| (it.join(nightly::PAGE), OutputKind::Page));
+        let mut files =
+            [(self.page_path(shard), OutputKind::Page)].into_iter().chain(junit).chain(night);
         files
             .try_for_each(|(path, kind)| mettle_output::check(&path, kind))
             .map_err(|refusal| refusal.to_string())
@@ -77,7 +79,7 @@ impl Output<'_> {
 
     /// Replaces the files of an earlier sweep, so that a killed one does not leave a passing result behind.
     pub(super) fn begin(&self, tally: &Tally, shard: Shard) -> Result<(), String> {
-        mettle_output::remove(&self.page_path(shard), Kind::Page);
+        mettle_output::remove(&self.page_path(shard), OutputKind::Page);
         self.flags.nightly.as_deref().map_or(Ok(()), nightly::begin)?;
         self.write_junit(tally, tally.incompleteness().as_deref())
     }
@@ -106,7 +108,7 @@ impl Output<'_> {
         let path = self.page_path(shard);
         let html = self.render(&finished, shortfall.as_slice(), &remarks.sections);
         // The page only repeats the summary, so the verdict stands without it.
-        match mettle_output::write_with_parents(&path, Kind::Page, html) {
+        match mettle_output::write_with_parents(&path, OutputKind::Page, html) {
             Ok(()) => finished.page = Some(path.display().to_string()),
             Err(error) => finished.footer.push(format!("warning: {error}")),
         }
@@ -135,7 +137,7 @@ impl Output<'_> {
 
     fn write_junit(&self, tally: &Tally, shortfall: Option<&str>) -> Result<(), String> {
         let (Some(path), Some(junit)) = (&self.flags.junit, &tally.junit) else { return Ok(()) };
-        mettle_output::write(path, Kind::Junit, junit.print(self.name, shortfall))
+        mettle_output::write(path, OutputKind::Junit, junit.print(self.name, shortfall))
             .map_err(|error| error.to_string())
     }
 

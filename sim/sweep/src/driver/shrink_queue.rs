@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 
 use super::Subject;
-use super::failures::{Kind, ShrinkOutcome, can_shrink};
+use super::failures::{BucketKey, ShrinkOutcome, can_shrink};
 use crate::RunRecord;
 
 /// A task for a sweep worker.
@@ -29,7 +29,7 @@ pub(super) enum Done {
 
 /// A bucket's example that is queued for shrinking.
 pub(super) struct Example {
-    pub(super) kind: Kind,
+    pub(super) kind: BucketKey,
     pub(super) report: String,
     /// Number of parallel runs for its shrink.
     jobs: usize,
@@ -48,7 +48,7 @@ pub(super) struct ShrinkQueue {
 struct Queue {
     examples: Vec<Example>,
     /// The buckets whose shrink has started.
-    begun: Vec<Kind>,
+    begun: Vec<BucketKey>,
     is_busy: bool,
 }
 
@@ -68,7 +68,7 @@ impl ShrinkQueue {
     /// Queues a failure that has become its bucket's example, unless that bucket's shrink has already started.
     pub(super) fn add(&self, ended: &RunRecord) {
         let (Some((verdict, _)), Some(kind), Some(report)) =
-            (ended.finding(), Kind::of(ended), &ended.report)
+            (ended.finding(), BucketKey::of(ended), &ended.report)
         else {
             return;
         };
@@ -120,7 +120,7 @@ impl ShrinkQueue {
 pub(super) fn shrink(
     subject: &dyn Subject,
     report: &str,
-    kind: &Kind,
+    kind: &BucketKey,
     jobs: usize,
 ) -> ShrinkOutcome {
     match subject.shrink(Path::new(report), &kind.bucket.checker, jobs) {

@@ -10,7 +10,7 @@ use mettle_reports::sweep::{Coverage, KnownRuns};
 use mettle_reports::verdict::FaultCount;
 use serde::Serialize;
 
-use super::failures::{Failure, Group, unreported};
+use super::failures::{FailedRun, Group, unreported};
 use super::stopped::Stopped;
 use crate::count;
 use crate::known::Exposure;
@@ -47,7 +47,7 @@ pub struct Summary {
     pub checked_operations: u64,
     /// All operations.
     pub sent_operations: u64,
-    pub(super) failures: Vec<Failure>,
+    pub(super) failures: Vec<FailedRun>,
     /// Groups of similar failures, with one example each.
     pub(super) buckets: Vec<Group>,
     /// Each entry of `--known` that applied, with its runs and one example, or null.

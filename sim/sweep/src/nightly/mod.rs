@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::Command;
 
 use mettle_checker::display::{count, xml};
-use mettle_output::Kind;
+use mettle_output::OutputKind;
 use mettle_reports::sweep::{Coverage, Failure, KnownRuns, Shrunk, page};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -151,12 +151,12 @@ pub fn publish<R: Serialize + AsMut<Night>>(
     let recent = &nights[nights.len().saturating_sub(TREND_LENGTH)..];
     let html = render(night, recent, &[problems, &unreadable].concat(), sections);
     let json = serde_json::to_string_pretty(record).expect("a record's keys are strings");
-    write(&directory.join(name), Kind::Night, &(json + "\n"))?;
+    write(&directory.join(name), OutputKind::Night, &(json + "\n"))?;
     // Shards that shared the directory had a record each before they were merged.
     for (old, _) in replaced.iter().skip(1) {
-        mettle_output::remove(&directory.join(old), Kind::Night);
+        mettle_output::remove(&directory.join(old), OutputKind::Night);
     }
-    write(&directory.join(PAGE), Kind::Page, &html)
+    write(&directory.join(PAGE), OutputKind::Page, &html)
 }
 
 /// Returns `DATE.json`, or a longer name if the date already has a record.
@@ -172,15 +172,15 @@ pub(crate) fn begin(directory: &Path) -> Result<(), String> {
     if path.exists() {
         return Ok(());
     }
-    write(&path, Kind::Page, &page::document("unfinished", "Nightly run", subtitle, &[], ""))
+    write(&path, OutputKind::Page, &page::document("unfinished", "Nightly run", subtitle, &[], ""))
 }
 
 /// Writes `junit.xml` beside the records.
 pub fn write_junit(directory: &Path, text: &str) -> Result<(), String> {
-    write(&directory.join("junit.xml"), Kind::Junit, text)
+    write(&directory.join("junit.xml"), OutputKind::Junit, text)
 }
 
-fn write(path: &Path, kind: Kind, text: &str) -> Result<(), String> {
+fn write(path: &Path, kind: OutputKind, text: &str) -> Result<(), String> {
     mettle_output::write_with_parents(path, kind, text).map_err(|error| error.to_string())
 }
 
@@ -237,8 +237,8 @@ mod tests {
         let directory = std::env::temp_dir().join(format!("mettle-nights-{}", std::process::id()));
         let released = r#"{"verdict":"red","date":"2026-12-17","commit":"abc","seed_base":"x",
             "sweep":{"seeds":1,"runs":9},"groups":[{"checker":"header","count":1}],"sightings":{}}"#;
-        write(&directory.join("2026-12-17.json"), Kind::Night, released).unwrap();
-        write(&directory.join("2026-12-18.json"), Kind::Night, "{").unwrap();
+        write(&directory.join("2026-12-17.json"), OutputKind::Night, released).unwrap();
+        write(&directory.join("2026-12-18.json"), OutputKind::Night, "{").unwrap();
         let failure = serde_json::json!({ "checker": "header", "reason": "N < N", "count": 3 });
         let groups = vec![serde_json::from_value(failure).unwrap()];
         let mut night = Night { groups, ..Night::begun_at(vec![crate::now_ms()]) };

@@ -11,7 +11,7 @@ use super::name::Name;
 use super::operation::{Caller, Completion, Operation};
 use super::space::Allocation;
 use super::tree::{NameChange, normal};
-use super::volume::{Barrier, Flavor, Target, Volume};
+use super::volume::{Barrier, Flavor, SyncTarget, Volume};
 
 /// How to open a file. With the feature `platform`, the platform's equal type takes its place.
 #[cfg(not(feature = "platform"))]
@@ -235,7 +235,7 @@ impl Volume {
             // A fault of the other files must not cost the whole WAL.
             let class = if self.has_new_wal(directory) { FileClass::Any } else { class };
             if !self.sync_lies(class) {
-                let (target, up_to) = (Target::Directory(directory), self.ordinal());
+                let (target, up_to) = (SyncTarget::Directory(directory), self.ordinal());
                 self.barriers.push(Barrier {
                     target,
                     up_to,

@@ -12,7 +12,7 @@ use super::fault::{FailedSync, Landing, Writeback};
 use super::file::{FileClass, FileId};
 use super::operation::{Caller, Completion, IoMode, Operation};
 use super::space::Allocation;
-use super::volume::{Barrier, Flavor, Target, Volume, eio};
+use super::volume::{Barrier, Flavor, SyncTarget, Volume, eio};
 use crate::sabotaged;
 use crate::stream::FaultId;
 
@@ -134,7 +134,7 @@ impl Volume {
     /// such as reusing a page, so it must not write before those syncs complete.
     fn change_ns(&self, caller: Caller, file: FileId) -> u64 {
         let is_job = matches!(caller.mode, IoMode::Metered);
-        let syncs = self.barriers.iter().filter(|it| is_job && it.target == Target::File(file));
+        let syncs = self.barriers.iter().filter(|it| is_job && it.target == SyncTarget::File(file));
         syncs.map(|it| it.at_ns).fold(self.device_ns(caller), u64::max)
     }
 
@@ -186,7 +186,7 @@ impl Volume {
             self.note_name(caller.now_ns, "sync_dir", &contents.label);
             return self.sync_entries(caller, Ok(file), contents.class);
         }
-        self.sync_file(caller, file, Target::File(file))
+        self.sync_file(caller, file, SyncTarget::File(file))
     }
 
     /// Simulates the sync of a write with `O_DSYNC`, which leaves the file's other pages unsynced.
@@ -196,10 +196,10 @@ impl Volume {
         file: FileId,
         range: Range<u64>,
     ) -> Completion<()> {
-        self.sync_file(caller, file, Target::Range(file, range))
+        self.sync_file(caller, file, SyncTarget::Range(file, range))
     }
 
-    fn sync_file(&mut self, caller: Caller, file: FileId, target: Target) -> Completion<()> {
+    fn sync_file(&mut self, caller: Caller, file: FileId, target: SyncTarget) -> Completion<()> {
         self.settle(caller.now_ns);
         let issued_ns = self.device_ns(caller);
         let due_ns = self.spend(caller, Operation::Sync, 0);

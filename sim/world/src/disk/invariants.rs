@@ -175,7 +175,7 @@ impl FileContents {
 mod tests {
     use super::super::power::Keep;
     use super::super::tests::{FAULT, Fixture};
-    use super::super::volume::{Barrier, Target};
+    use super::super::volume::{Barrier, SyncTarget};
     use super::super::{Name, PowerLoss};
     use super::*;
 
@@ -251,7 +251,7 @@ mod tests {
     #[should_panic(expected = "a sync on m1 covers operation")]
     fn a_sync_of_a_future_operation_is_detected() {
         let (mut fixture, file) = fixture();
-        let target = Target::File(file);
+        let target = SyncTarget::File(file);
         let barrier = Barrier { target, up_to: 1_000, issued_ns: 0, at_ns: u64::MAX };
         fixture.disk.barriers.push(barrier);
         fixture.disk.end_step();

@@ -7,7 +7,7 @@ use super::data::Change;
 use super::fault::{DiskFault, Shortened};
 use super::file::{FileClass, FileId};
 use super::operation::{Caller, Completion, Operation};
-use super::volume::{Barrier, Target, Volume};
+use super::volume::{Barrier, SyncTarget, Volume};
 use super::{PAGE, SECTOR};
 
 /// What [`Volume::fallocate`] does to a range.
@@ -155,7 +155,7 @@ impl Volume {
                 .try_for_each(|class| self.check_faults(class, Operation::Sync))
         });
         if result.is_ok() && !classes.any(|class| self.sync_lies(class)) {
-            let (target, up_to) = (Target::Everything, self.ordinal());
+            let (target, up_to) = (SyncTarget::Everything, self.ordinal());
             self.barriers.push(Barrier { target, up_to, issued_ns: caller.now_ns, at_ns: due_ns });
         }
         Completion { result, due_ns }

@@ -10,7 +10,7 @@ use super::file::{FileClass, FileId};
 use super::journal::{Journal, OrderedLoss, Profile};
 use super::loss_report::LossReport;
 use super::tree::NameChange;
-use super::volume::{Flavor, Target, Volume};
+use super::volume::{Flavor, SyncTarget, Volume};
 use crate::sabotaged;
 use crate::stream::{FaultId, MILLION, Stream};
 use crate::trace::Kind;
@@ -107,7 +107,7 @@ impl Volume {
         for (file, contents) in &mut self.files {
             // No sync returns on a stalled disk, so a job cannot have progressed past its first sync.
             let syncs =
-                self.barriers.iter().filter(|barrier| barrier.target == Target::File(*file));
+                self.barriers.iter().filter(|barrier| barrier.target == SyncTarget::File(*file));
             let hung = syncs.map(|barrier| barrier.up_to).min().filter(|_| is_stalled);
             contents.take_back(now_ns, hung.unwrap_or(u64::MAX));
         }

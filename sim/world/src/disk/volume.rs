@@ -32,14 +32,14 @@ const STALL_NS: u64 = 500_000_000;
 /// A sync in progress.
 #[derive(Clone, Debug)]
 pub(super) struct Barrier {
-    pub(super) target: Target,
+    pub(super) target: SyncTarget,
     pub(super) up_to: u64,
     pub(super) issued_ns: u64,
     pub(super) at_ns: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Target {
+pub(super) enum SyncTarget {
     File(FileId),
     Range(FileId, Range<u64>),
     Directory(FileId),
@@ -347,20 +347,20 @@ impl Volume {
             self.changes += 1;
             let up_to = barrier.up_to;
             self.last_synced = self.last_synced.max(up_to);
-            if let Target::File(file) | Target::Directory(file) = barrier.target
+            if let SyncTarget::File(file) | SyncTarget::Directory(file) = barrier.target
                 && let Some(contents) = self.files.get_mut(&file)
             {
                 contents.sync(up_to);
             }
             match barrier.target {
-                Target::File(_) => {}
-                Target::Range(file, range) => {
+                SyncTarget::File(_) => {}
+                SyncTarget::Range(file, range) => {
                     if let Some(contents) = self.files.get_mut(&file) {
                         contents.sync_range(up_to, range);
                     }
                 }
-                Target::Directory(directory) => self.sync_names(directory, up_to),
-                Target::Everything => {
+                SyncTarget::Directory(directory) => self.sync_names(directory, up_to),
+                SyncTarget::Everything => {
                     self.commit_names(|ordinal| ordinal < up_to);
                     self.files.values_mut().for_each(|contents| contents.sync(up_to));
                 }

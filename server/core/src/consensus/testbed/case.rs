@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::cluster::Setup;
 use super::run::{Event, MEMBERS, Run};
-use super::timed::{Failure, Outage};
+use super::timed::{MemberFault, Outage};
 
 /// The most events of a case.
 const EVENTS_MAX: u64 = 400;
@@ -98,7 +98,7 @@ impl Case {
         });
         let events = events.collect();
         let outage = (random.below(3) == 0).then(|| {
-            let kinds = [Failure::Crashed, Failure::CutOff, Failure::DiskStalled];
+            let kinds = [MemberFault::Crashed, MemberFault::CutOff, MemberFault::DiskStalled];
             // Member 0 is the leader.
             let failures = (0..random.below(4))
                 .map(|_| (random.member() * random.below(2), random.pick(&kinds)));

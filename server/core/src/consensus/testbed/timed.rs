@@ -7,7 +7,7 @@ use crate::consensus::{Index, NodeId, Role, Term};
 
 /// What happens to a member outside the quorum.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Failure {
+pub(super) enum MemberFault {
     Crashed,
     CutOff,
     DiskStalled,
@@ -17,7 +17,7 @@ pub(super) enum Failure {
 #[derive(Clone, Debug)]
 pub(super) struct Outage {
     /// The members that fail, unless the quorum needs them. Numbers are taken modulo the number of members.
-    pub(super) failures: Vec<(u64, Failure)>,
+    pub(super) failures: Vec<(u64, MemberFault)>,
     /// How long an fsync takes.
     pub(super) sync_ticks: u32,
     /// The healthy voter to which the leader hands over at the end.
@@ -54,12 +54,12 @@ impl Outage {
             }
             timed.healthy.retain(|other| *other != id);
             match failure {
-                Failure::Crashed => timed.cluster.member(id).crash(),
-                Failure::CutOff => {
+                MemberFault::Crashed => timed.cluster.member(id).crash(),
+                MemberFault::CutOff => {
                     timed.cluster.partition(&[vec![id]]);
                     cut_off.push(id);
                 }
-                Failure::DiskStalled => _ = timed.cluster.slow.insert(id),
+                MemberFault::DiskStalled => _ = timed.cluster.slow.insert(id),
             }
         }
         timed.cluster.slow.extend(timed.healthy.iter().filter(|_| self.sync_ticks > 0));

@@ -18,7 +18,7 @@ struct OneBug;
 impl Hook for OneBug {
     fn probe(&self, _: &'static str) {}
 
-    fn worked(&self, _: u64) {}
+    fn records_read(&self, _: u64) {}
 
     fn fact(&self, _: Fact) {}
 

@@ -45,7 +45,7 @@ impl EventLoop {
             // Update health now, so that a client that was just served does not see the member as unhealthy.
             self.publish_health();
         }
-        probe::stands(|| self.standing());
+        probe::report_status(|| self.standing());
     }
 
     fn status(&self) -> NodeStatus {
@@ -81,5 +81,5 @@ impl EventLoop {
 pub(super) fn trace_message(message: &Message, is_sent: bool) {
     let Message { from, to, term, body } = message;
     let peer = if is_sent { *to } else { *from };
-    probe::said(&TracedMessage { peer, is_sent, term: *term, words: body });
+    probe::trace_message(&TracedMessage { peer, is_sent, term: *term, words: body });
 }

@@ -6,7 +6,7 @@ use crate::probe::{self, StorageEvent};
 
 /// Reports the store and the log with which Raft starts.
 pub fn opened(store: &Store, log: &Stored) {
-    if !probe::is_heard() {
+    if !probe::is_installed() {
         return;
     }
     let owner = (store.identity().cluster_id, store.identity().member_id);
@@ -19,7 +19,7 @@ pub fn opened(store: &Store, log: &Stored) {
 }
 
 pub(crate) fn submitted(batch: &AppendBatch) {
-    if !probe::is_heard() {
+    if !probe::is_installed() {
         return;
     }
     let entries = batch.entries.iter().map(|it| (it.index, it.term, it.payload.crc()));

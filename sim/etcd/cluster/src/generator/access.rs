@@ -26,13 +26,13 @@ pub(crate) struct Operation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) user: Option<u8>,
     #[serde(rename = "do")]
-    pub(crate) action: Action,
+    pub(crate) action: AccessAction,
 }
 
 /// Numbers of type `u8` are key ranges (slots), unless their name says otherwise.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub(crate) enum Action {
+pub(crate) enum AccessAction {
     /// Delays the creation of the users until now.
     SetUp,
     /// Sets what the user's own role, or else the shared role, may do with a slot.
@@ -133,7 +133,7 @@ pub(crate) enum LeaseCall {
     Keys,
 }
 
-impl Action {
+impl AccessAction {
     /// Returns whether the exact result is predicted. That relies on Mettle's guarantees, and on the simulator's events.
     pub(crate) fn is_modelled(self) -> bool {
         matches!(
@@ -159,18 +159,20 @@ impl Operation {
     pub(crate) fn of(step: &Step) -> Result<Operation, String> {
         let it = Operation::deserialize(&step.request).map_err(|error| error.to_string())?;
         let is_valid = match it.action {
-            Action::Range { from, to, .. } | Action::Watch { from, to, .. } => {
+            AccessAction::Range { from, to, .. } | AccessAction::Watch { from, to, .. } => {
                 from <= to && to < LOCK_SLOT
             }
-            Action::Txn { compare, write, nested_read, .. } => {
+            AccessAction::Txn { compare, write, nested_read, .. } => {
                 compare.max(write).max(nested_read) < LOCK_SLOT
             }
-            Action::Lease { slot, call: LeaseCall::Put(other) } => slot.max(other) < LOCK_SLOT,
-            Action::Put { slot, .. } | Action::Delete { slot, .. } | Action::Lease { slot, .. } => {
-                slot < LOCK_SLOT
+            AccessAction::Lease { slot, call: LeaseCall::Put(other) } => {
+                slot.max(other) < LOCK_SLOT
             }
-            Action::Permit { slot, .. } => slot <= LOCK_SLOT,
-            Action::Edit { edit, role, then, .. } => {
+            AccessAction::Put { slot, .. }
+            | AccessAction::Delete { slot, .. }
+            | AccessAction::Lease { slot, .. } => slot < LOCK_SLOT,
+            AccessAction::Permit { slot, .. } => slot <= LOCK_SLOT,
+            AccessAction::Edit { edit, role, then, .. } => {
                 let roles =
                     ROOT_ROLE + u8::from(matches!(edit, Edit::GrantRole | Edit::RevokeRole));
                 role < roles
@@ -195,7 +197,7 @@ impl Operation {
 }
 
 /// The generator of each client, and the longest pause between its operations (ms).
-type Lane = (fn(&mut Stream) -> Action, u64);
+type Lane = (fn(&mut Stream) -> AccessAction, u64);
 const LANES: [Lane; 11] = [
     (change, 900),
     (request, 400),
@@ -205,23 +207,23 @@ const LANES: [Lane; 11] = [
     (watch, 200),
     (lock, 1000),
     (lock, 1000),
-    (|_| Action::Observe { ms: 3000 }, 200),
-    (|it| Action::GiveUp { campaign: flag(it), retries: it.below(4) > 0 }, 5000),
-    (|_| Action::Reconnect { ms: 4000 }, 1),
+    (|_| AccessAction::Observe { ms: 3000 }, 200),
+    (|it| AccessAction::GiveUp { campaign: flag(it), retries: it.below(4) > 0 }, 5000),
+    (|_| AccessAction::Reconnect { ms: 4000 }, 1),
 ];
 
 /// Further clients of a simulated run with edge cases, each with the number of runs in four that have it.
 const OPTIONAL_LANES: [(Lane, u64); 5] = [
     ((tenant::action, 300), 3),
     ((contest::action, 300), 3),
-    ((|it| Action::Disable { ms: it.below(600) as u16 }, 6000), 1),
-    ((|_| Action::LetExpire, 4000), 4),
-    ((|_| Action::GatewayCertificate, 8000), 2),
+    ((|it| AccessAction::Disable { ms: it.below(600) as u16 }, 6000), 1),
+    ((|_| AccessAction::LetExpire, 4000), 4),
+    ((|_| AccessAction::GatewayCertificate, 8000), 2),
 ];
 
 /// Draws all steps of a run. They depend on nothing that happens in it, so a recording replays exactly.
 pub(crate) fn draw(spec: &RunSpec, streams: Streams) -> Vec<Step> {
-    let step = |client, ordinal, at_ns, stream: &mut Stream, action: Action| {
+    let step = |client, ordinal, at_ns, stream: &mut Stream, action: AccessAction| {
         let user = (action.needs_user() || stream.below(8) > 0).then(|| below(stream, USERS));
         Step {
             name: StepName { client, lane: 0, ordinal },
@@ -241,7 +243,7 @@ pub(crate) fn draw(spec: &RunSpec, streams: Streams) -> Vec<Step> {
     let written = [Floor::WRITTEN_FAULTS, Floor::WRITTEN_OPERATIONS];
     if flag(&mut stream) && !written.iter().any(|it| spec.floor.traffic.contains_key(*it)) {
         begin_ns += stream.below(spec.duration_ns * 2 / 5 + 1);
-        steps.push(step(Step::ACCESS_CLIENTS.start, 1, begin_ns, &mut stream, Action::SetUp));
+        steps.push(step(Step::ACCESS_CLIENTS.start, 1, begin_ns, &mut stream, AccessAction::SetUp));
     }
     let (salt, has_more) = (spec.salt, cfg!(madsim) && spec.traffic.weights.edge_cases);
     let mut stream = streams.open("access lanes", salt, 0);
@@ -257,11 +259,11 @@ pub(crate) fn draw(spec: &RunSpec, streams: Streams) -> Vec<Step> {
             }
             let action = draw(&mut stream);
             steps.push(step(client, ordinal, at_ns, &mut stream, action));
-            if let Action::Watch { ms, .. }
-            | Action::Observe { ms }
-            | Action::Reconnect { ms }
-            | Action::Disable { ms }
-            | Action::Lock { hold_ms: ms, .. } = action
+            if let AccessAction::Watch { ms, .. }
+            | AccessAction::Observe { ms }
+            | AccessAction::Reconnect { ms }
+            | AccessAction::Disable { ms }
+            | AccessAction::Lock { hold_ms: ms, .. } = action
             {
                 at_ns += u64::from(ms) * MILLISECOND;
             }
@@ -278,43 +280,45 @@ fn flag(stream: &mut Stream) -> bool {
     stream.below(2) == 0
 }
 
-fn change(stream: &mut Stream) -> Action {
+fn change(stream: &mut Stream) -> AccessAction {
     let (read, write) = (flag(stream), flag(stream));
     match stream.below(14) {
-        0 => Action::ChangePassword,
-        1 | 2 => Action::SharedRole(read),
-        3 => Action::ReplaceUser,
-        4 => Action::ReplaceRole,
-        5..=7 => Action::Permit { slot: LOCK_SLOT, read, write: true },
-        _ => Action::Permit { slot: below(stream, LOCK_SLOT), read, write },
+        0 => AccessAction::ChangePassword,
+        1 | 2 => AccessAction::SharedRole(read),
+        3 => AccessAction::ReplaceUser,
+        4 => AccessAction::ReplaceRole,
+        5..=7 => AccessAction::Permit { slot: LOCK_SLOT, read, write: true },
+        _ => AccessAction::Permit { slot: below(stream, LOCK_SLOT), read, write },
     }
 }
 
-fn request(stream: &mut Stream) -> Action {
+fn request(stream: &mut Stream) -> AccessAction {
     let [slot, other, third] = [(); 3].map(|()| below(stream, LOCK_SLOT));
     let (from, to, flag) = (slot.min(other), slot.max(other), flag(stream));
     let calls = [LeaseCall::Put(other), LeaseCall::Revoke, LeaseCall::KeepAlive, LeaseCall::Keys];
     match stream.below(17) {
-        0 | 1 => Action::Range { from, to, serializable: flag },
-        2 | 3 => Action::Put { slot, prev_kv: flag },
-        4 => Action::Delete { slot, prev_kv: flag },
-        5 | 6 => Action::Txn { compare: slot, write: other, deletes: flag, nested_read: third },
-        7..=9 => Action::Watch { from, to, ms: 0 },
-        10..=12 => Action::Lease { slot, call: calls[usize::from(third)] },
-        13 => Action::MemberList { linearizable: flag },
-        14 => Action::Login([-1, 0, 0, 1][usize::from(third)]),
-        _ => Action::Admin(below(stream, 12)),
+        0 | 1 => AccessAction::Range { from, to, serializable: flag },
+        2 | 3 => AccessAction::Put { slot, prev_kv: flag },
+        4 => AccessAction::Delete { slot, prev_kv: flag },
+        5 | 6 => {
+            AccessAction::Txn { compare: slot, write: other, deletes: flag, nested_read: third }
+        }
+        7..=9 => AccessAction::Watch { from, to, ms: 0 },
+        10..=12 => AccessAction::Lease { slot, call: calls[usize::from(third)] },
+        13 => AccessAction::MemberList { linearizable: flag },
+        14 => AccessAction::Login([-1, 0, 0, 1][usize::from(third)]),
+        _ => AccessAction::Admin(below(stream, 12)),
     }
 }
 
-fn watch(stream: &mut Stream) -> Action {
+fn watch(stream: &mut Stream) -> AccessAction {
     let from = below(stream, LOCK_SLOT - 1);
-    Action::Watch { from, to: from + below(stream, 2), ms: 2500 }
+    AccessAction::Watch { from, to: from + below(stream, 2), ms: 2500 }
 }
 
-fn lock(stream: &mut Stream) -> Action {
+fn lock(stream: &mut Stream) -> AccessAction {
     // Rarely, the holder pauses for about as long as its lease lasts.
     let most_ms = if stream.below(30) == 0 { 6000 } else { 500 };
     let revoke_ms = (stream.below(3) == 0).then(|| stream.below(150) as u16);
-    Action::Lock { campaign: flag(stream), hold_ms: stream.below(most_ms) as u16, revoke_ms }
+    AccessAction::Lock { campaign: flag(stream), hold_ms: stream.below(most_ms) as u16, revoke_ms }
 }

@@ -3,13 +3,11 @@
 mod state_dump;
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 use mettle_checker::context::WireForms;
 use mettle_checker::history;
 use mettle_checker::service::{Call, Candidacy, Exemption};
 use mettle_observe::check::ReportedFact;
-use mettle_observe::model::Model;
 pub use mettle_observe::violation::Violation;
 use mettle_reports::timeline::Timeline;
 use mettle_reports::verdict::{FaultCount, Operations};
@@ -26,6 +24,8 @@ pub use state_dump::{MemberDump, Row, StateDump};
 pub struct Outcome {
     /// The client history, in the order in which it was recorded.
     pub records: Vec<history::Record>,
+    /// The RPC and the transport of each request in that history.
+    pub sent: WireForms,
     /// The internal events that members reported. Collected only on request, such as for custom invariants.
     pub facts: Vec<ReportedFact>,
     /// The deadline and end time of each call, keyed by the id of its record.
@@ -74,11 +74,6 @@ pub struct Outcome {
     pub harness: Option<HarnessError>,
     /// The reason why the history may be incomplete, if any. Violations are then reported as inconclusive.
     pub doubt: Option<String>,
-}
-
-/// Accesses the RPCs and transports of a finished run's requests. [`Outcome`] is released, so it cannot hold them.
-pub(crate) fn with_sent<T>(model: &Model, access: impl FnOnce(&mut WireForms) -> T) -> T {
-    access(&mut model.shared(Mutex::default).lock().expect("no holder panics"))
 }
 
 /// The rolling 128-bit hash of a run's events. Equal hashes show that two runs were identical.

@@ -6,7 +6,7 @@ use crate::admin_model::{self, Case};
 use crate::client::recorder::Breach;
 use crate::context::RunContext;
 use crate::context::fault_counters;
-use crate::outcome::{Outcome, Violation, with_sent};
+use crate::outcome::{Outcome, Violation};
 
 /// Adds what the clients and the faults have recorded. This takes the history, so count the faults' effects first.
 pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
@@ -25,7 +25,7 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
     outcome.traffic = recorder.traffic();
     outcome.calls = recorder.calls();
     outcome.access = recorder.access(std::mem::take);
-    with_sent(ledger.model(), |it| *it = recorder.wire_forms(std::mem::take));
+    outcome.sent = recorder.wire_forms(std::mem::take);
 }
 
 fn check_administration(run: &RunContext, records: &[Record]) {

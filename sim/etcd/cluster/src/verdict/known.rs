@@ -16,7 +16,6 @@ use mettle_sweep::Requests;
 use mettle_sweep::known::{Extent, Known, Match, Run, Server};
 
 use super::{Finished, findings};
-use crate::outcome::with_sent;
 use crate::stored_log::Blame;
 use crate::target::executable::Identity;
 
@@ -27,7 +26,7 @@ const ROUNDS_MAX: usize = 32;
 pub(super) fn apply(known: &Known, run: Finished<'_>, options: &Options, verdict: &mut Verdict) {
     let model = run.ledger.model();
     let server = server(run);
-    let sent = with_sent(model, |forms| forms.clone());
+    let sent = &run.outcome.sent;
     let facts = Run {
         server: &server,
         plan: run.spec.plan(),

@@ -25,7 +25,7 @@ pub(crate) use self::coverage::worked;
 use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
 use crate::excuse::{Versions, alarm_periods};
-use crate::outcome::{Outcome, with_sent};
+use crate::outcome::Outcome;
 use crate::target::Target;
 use crate::transcript::{Transcript, first_member};
 
@@ -75,7 +75,7 @@ pub(crate) fn context(
     context.quota_from_ns = context.quota_periods_ns.first().map(|it| it.start);
     context.corrupt_from_ns = context.corrupt_periods_ns.first().map(|it| it.start);
     context.releases = Versions::with(model, |it| it.by_member.clone());
-    context.sent = with_sent(model, |it| it.clone());
+    context.sent = outcome.sent.clone();
     context.epochs = model.epochs();
     context.marker_prefix = model.marker_prefix().map(Into::into);
     context.resets.clone_from(&outcome.resets);
@@ -106,7 +106,7 @@ pub(crate) fn check(
     } else {
         let options = Options { cluster: unknown_cluster(), ..options };
         let mut examined = mettle_checker::examine(history, &options);
-        with_sent(ledger.model(), |it| it.explain(&mut examined.report, &history.records));
+        outcome.sent.explain(&mut examined.report, &history.records);
         (examined, BTreeMap::new())
     };
     coverage::note_skipped(run, &examined.skipped);

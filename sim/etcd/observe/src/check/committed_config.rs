@@ -18,10 +18,10 @@ register!(CommittedConfigs, Epoch, rank = 210);
 
 impl Check for CommittedConfigs {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        if let Event::Fact(Fact::ChangesMembers { index, members }) = event {
+        if let Event::Fact(Fact::MembershipCommitted { index, members }) = event {
             self.0.insert(index, members);
         }
-        let Event::Fact(Fact::GoesBy { commit, members }) = event else { return None };
+        let Event::Fact(Fact::UsesMembership { commit, members }) = event else { return None };
         at.cases.add(checks::MEMBERS_COMMITTED, true);
         // Nothing is checked before the first change, when joining and initial members may disagree.
         let (index, changed) = self.0.range(..=commit).next_back()?;
@@ -43,9 +43,10 @@ mod tests {
     #[test]
     fn the_last_committed_change_counts() {
         let mut run = Fixture::of::<CommittedConfigs>();
-        let change = |index, members| Fact::ChangesMembers { index, members };
+        let change = |index, members| Fact::MembershipCommitted { index, members };
         assert!(run.facts(&[change(5, 50), change(9, 90)]).is_empty());
-        let mut holds = |commit, members| run.facts(&[Fact::GoesBy { commit, members }]).is_empty();
+        let mut holds =
+            |commit, members| run.facts(&[Fact::UsesMembership { commit, members }]).is_empty();
         assert!(holds(4, 1) && holds(5, 50) && holds(8, 50) && holds(9, 90));
         assert!(!holds(5, 1) && !holds(8, 90) && !holds(12, 50));
     }

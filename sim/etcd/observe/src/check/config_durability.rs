@@ -17,7 +17,7 @@ register!(UnannouncedChanges, Process, rank = 280);
 
 impl Check for UnannouncedChanges {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        if let Event::Fact(Fact::ChangesMembers { index, .. }) = event {
+        if let Event::Fact(Fact::MembershipCommitted { index, .. }) = event {
             self.0 = Some(index);
         }
         let Event::Raft(RaftEvent::Says(sent)) = event else { return None };
@@ -44,7 +44,7 @@ mod tests {
         let holds = |commit, log: &'static [u8]| {
             let mut run =
                 Fixture { disks: Disks::of([log; 3]), ..Fixture::of::<UnannouncedChanges>() };
-            run.facts(&[Fact::ChangesMembers { index: 7, members: 0 }]);
+            run.facts(&[Fact::MembershipCommitted { index: 7, members: 0 }]);
             let heartbeat = sends(2, 1, MessageKind::Heartbeat { commit, round: 0 });
             !run.raft(&heartbeat).contains(&checks::CONFIG_DURABLE)
         };

@@ -49,7 +49,7 @@ impl Check for DiskPrecautions {
                 None
             }
             // The first election timeout is drawn when Raft starts.
-            Event::Fact(Fact::Waits { .. }) => {
+            Event::Fact(Fact::TimeoutDrawn { .. }) => {
                 let read = self.end.take()?;
                 at.cases.add(checks::STATE_DURABLE, true);
                 if media.builds_on_cache(member) {
@@ -110,7 +110,7 @@ mod tests {
     use crate::fixture::{Disks, Fixture, M1, sends};
     use crate::wal::Damage;
 
-    const WAITS: Fact = Fact::Waits { ticks: 12, timeout_ticks: 10 };
+    const WAITS: Fact = Fact::TimeoutDrawn { ticks: 12, timeout_ticks: 10 };
 
     fn disk() -> Disks {
         Disks::of([&[1, 0, 0]; 3])

@@ -21,7 +21,7 @@ register!(CommitLimits, Process, rank = 220);
 impl Check for CommitLimits {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
         match event {
-            Event::Fact(Fact::Vouched { index }) => {
+            Event::Fact(Fact::CommitProven { index }) => {
                 at.cases.add(checks::COMMITS_COMPARED, at.in_epoch);
                 self.bound = Some(index);
             }
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_follower_stays_within_the_last_message() {
-        let vouched = |index| Fact::Vouched { index };
+        let vouched = |index| Fact::CommitProven { index };
         assert_eq!(findings(&[vouched(5), committed(4), committed(5)]), 0);
         assert_eq!(findings(&[vouched(5), committed(5), committed(6), committed(7)]), 1);
         assert_eq!(findings(&[vouched(9), vouched(5), committed(6)]), 1);
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn a_leader_commits_by_counting() {
-        let (vouched, leads) = (Fact::Vouched { index: 5 }, Fact::BecameLeader { term: 2 });
+        let (vouched, leads) = (Fact::CommitProven { index: 5 }, Fact::BecameLeader { term: 2 });
         assert_eq!(findings(&[vouched, leads, committed(6), vouched, committed(7)]), 0);
         assert_eq!(findings(&[vouched, leads, Fact::SteppedDown { term: 2 }, committed(6)]), 1);
     }
@@ -73,7 +73,7 @@ mod tests {
     #[test]
     fn a_restart_clears_the_limit() {
         let mut run = Fixture::of::<CommitLimits>();
-        assert!(run.facts(&[Fact::Vouched { index: 5 }]).is_empty());
+        assert!(run.facts(&[Fact::CommitProven { index: 5 }]).is_empty());
         run.rules.starts(M1, &run.disks);
         assert!(run.facts(&[committed(6)]).is_empty());
     }

@@ -25,12 +25,12 @@ impl Check for IndexOrders {
                 self.raft = Some([own.applied, own.commit, own.last]);
             }
             (Event::Fact(Fact::Recovered { start, last, .. }), _) => self.wal = [start, last],
-            (Event::Fact(Fact::StandsAt { index }), None) => {
+            (Event::Fact(Fact::StoreOpened { index }), None) => {
                 let [start, last] = self.wal;
                 count("recovery", &mut [("snapshot", start), ("applied", index), ("last", last)]);
             }
             // A defragmentation also replaces the store, but never by one beyond the commit index.
-            (Event::Fact(Fact::StandsAt { index }), Some([applied, commit, last]))
+            (Event::Fact(Fact::StoreOpened { index }), Some([applied, commit, last]))
                 if index > commit =>
             {
                 count(

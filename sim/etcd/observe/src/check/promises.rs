@@ -105,7 +105,7 @@ impl Promises {
                 )
             }
             Fact::Applied { index, .. } => (checks::APPLIED_IN_ORDER, self.applied(index)),
-            Fact::StandsAt { index } => return self.stands(index),
+            Fact::StoreOpened { index } => return self.store_opened(index),
             _ => return,
         };
         at.cases.add(check, true);
@@ -215,7 +215,7 @@ impl Promises {
     }
 
     /// Records a member's applied index after it opened its store or installed a snapshot.
-    fn stands(&mut self, index: u64) {
+    fn store_opened(&mut self, index: u64) {
         self.next = Some(index + 1);
     }
 
@@ -380,7 +380,7 @@ mod tests {
         assert_eq!(promises.applied(41), None);
         assert_eq!(rule(promises.applied(43)), Some(checks::APPLIED_IN_ORDER), "a gap");
         assert_eq!(rule(promises.applied(43)), Some(checks::APPLIED_IN_ORDER), "a repeat");
-        promises.stands(20);
+        promises.store_opened(20);
         assert_eq!(promises.applied(21), None, "after a restart");
         promises.starts(intact(LogState::default()));
         assert_eq!(promises.applied(5), None);

@@ -27,7 +27,7 @@ register!(Timeouts, Run, rank = 200);
 
 impl Check for Timeouts {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        let Event::Fact(Fact::Waits { ticks, timeout_ticks }) = event else { return None };
+        let Event::Fact(Fact::TimeoutDrawn { ticks, timeout_ticks }) = event else { return None };
         let member = at.member;
         at.cases.add(checks::TIMEOUTS_DIFFER, at.in_epoch);
         at.cases.add(checks::TIMEOUTS_IN_RANGE, at.in_epoch);
@@ -60,7 +60,7 @@ mod tests {
     use crate::fixture::Fixture;
 
     fn broken(draws: &[u32], timeout_ticks: u32) -> Vec<&'static str> {
-        let draw = |&ticks| Event::Fact(Fact::Waits { ticks, timeout_ticks });
+        let draw = |&ticks| Event::Fact(Fact::TimeoutDrawn { ticks, timeout_ticks });
         Fixture::of::<Timeouts>().check(draws.iter().map(draw))
     }
 

@@ -143,7 +143,7 @@ impl Observer {
 
     pub(super) fn spare_event(&self, event: &RaftEvent<'_>) {
         let Some(member) = self.current_spare() else { return };
-        self.with_drill(|rules, now_ns, media| rules.talk(now_ns, member, event, media));
+        self.with_drill(|rules, now_ns, media| rules.raft_event(now_ns, member, event, media));
         if let RaftEvent::Tick(own) | RaftEvent::Hears(own, _) = event
             && self.0.environment.trace.is_watched()
         {
@@ -171,7 +171,7 @@ impl Observer {
     pub(super) fn spare_status(&self, status: MemberStatus) {
         let Some(member) = self.traced_spare() else { return };
         let lines =
-            self.state().spares.standings.stands(self.0.environment.now_ns(), member, status);
+            self.state().spares.standings.update(self.0.environment.now_ns(), member, status);
         for line in lines {
             self.trace(member, Topic::Raft, format_args!("{line}"));
         }

@@ -55,9 +55,9 @@ fn committed_entries_differ() {
 #[test]
 fn a_follower_commits_too_far_or_waits_too_briefly() {
     let facts = [
-        (2, Fact::Vouched { index: 3 }),
+        (2, Fact::CommitProven { index: 3 }),
         (2, Fact::Committed { index: 4, term: 1, crc: 7 }),
-        (2, Fact::Waits { ticks: 9, timeout_ticks: 10 }),
+        (2, Fact::TimeoutDrawn { ticks: 9, timeout_ticks: 10 }),
     ];
     assert_eq!(broken(&facts), [checks::COMMITS_COMPARED, checks::TIMEOUTS_IN_RANGE]);
 }
@@ -79,7 +79,7 @@ fn a_state_differs_after_a_restart() {
         (1, Fact::Digested { index: 7, digest: 1 }),
         (2, Fact::Digested { index: 7, digest: 1 }),
         (1, Fact::Digested { index: 8, digest: 2 }),
-        (1, Fact::StandsAt { index: 7 }),
+        (1, Fact::StoreOpened { index: 7 }),
         (1, Fact::Digested { index: 7, digest: 3 }),
     ];
     assert_eq!(broken(&facts), [checks::STATES_EQUAL]);

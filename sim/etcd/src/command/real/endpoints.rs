@@ -7,7 +7,7 @@ use mettle_sweep::child::Forward;
 use super::super::report_dir::is_free;
 use super::super::repro;
 use super::super::run::drawn_seed;
-use super::{Run, binaries, each, job, plans, report};
+use super::{RealRun, binaries, each, job, plans, report};
 use crate::args::RealArgs;
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
@@ -56,7 +56,7 @@ pub(super) fn check(
         let mut job = job(plan, &real, runner.clone(), &report, &repro)?;
         job.forward = Forward { stderr: Some(warn), interrupt: Some(interrupt.clone()) };
         let RunEnd { verdict, cost, .. } = parent::run(&job);
-        Ok(Run { verdict: verdict?, cost, report, repro: repro.clone(), data: None })
+        Ok(RealRun { verdict: verdict?, cost, report, repro: repro.clone(), data: None })
     };
     Ok(each(args, plans.into_iter().take_while(|_| !interrupt.is_set()), run, &left_out, console))
 }

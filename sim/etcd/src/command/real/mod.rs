@@ -49,7 +49,7 @@ pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
         if promises { "" } else { "; only etcd's documented guarantees are checked" }
     ));
     let left_out = left_out(&plans);
-    Ok(each(args, plans, |plan| Run::make(args, &path, plan, &programs), &left_out, console))
+    Ok(each(args, plans, |plan| RealRun::make(args, &path, plan, &programs), &left_out, console))
 }
 
 /// The binaries that a run starts.
@@ -65,7 +65,7 @@ struct Programs {
 fn each(
     args: &RealArgs,
     plans: impl IntoIterator<Item = Plan, IntoIter: Send>,
-    run: impl Fn(Plan) -> Result<Run, HarnessError> + Sync,
+    run: impl Fn(Plan) -> Result<RealRun, HarnessError> + Sync,
     left_out: &[String],
     console: Console,
 ) -> u8 {
@@ -146,7 +146,7 @@ fn attainable(mut plan: Plan) -> Plan {
 }
 
 /// A finished run.
-struct Run {
+struct RealRun {
     verdict: Verdict,
     cost: Cost,
     report: PathBuf,
@@ -155,13 +155,13 @@ struct Run {
     data: Option<PathBuf>,
 }
 
-impl Run {
+impl RealRun {
     fn make(
         args: &RealArgs,
         path: &Path,
         plan: Plan,
         programs: &Programs,
-    ) -> Result<Run, HarnessError> {
+    ) -> Result<RealRun, HarnessError> {
         let repro = repro::real(path, args, &plan);
         let report = report(args, &plan);
         let name = format!("mettle-real-{}-{}", std::process::id(), plan.seed);
@@ -182,12 +182,12 @@ impl Run {
             std::fs::remove_dir_all(&data).map_err(wrong)?;
         }
         let data = (!passed).then_some(data);
-        Ok(Run { verdict, cost, report, repro, data })
+        Ok(RealRun { verdict, cost, report, repro, data })
     }
 
     /// Prints the result and returns the exit code. A passing run among several gets only one line.
     fn print(&self, is_only: bool, console: Console) -> Result<u8, HarnessError> {
-        let Run { verdict, cost, report, repro, data } = self;
+        let RealRun { verdict, cost, report, repro, data } = self;
         if is_only || verdict.verdict != Status::Pass {
             show(verdict, *cost, report, repro::only(repro), Program::SIMULATOR, console)?;
         } else {

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::descriptor::Kind;
+use super::descriptor::DescriptorKind;
 use super::io::{Buffers, Direction};
 use super::scheduler::Wait;
 use super::{Failure, Outcome, Sys, errno, escape};
@@ -122,7 +122,7 @@ impl Sys<'_> {
         }
         let mut counter = None;
         if notification.int() & SIGNALS_EVENTFD != 0 {
-            let Kind::Counter(_) = self.kind(high_half(notification))? else {
+            let DescriptorKind::Counter(_) = self.kind(high_half(notification))? else {
                 return errno(libc::EINVAL);
             };
             counter = Some(self.object(high_half(notification))?);
@@ -161,10 +161,12 @@ impl Sys<'_> {
         let &Transfer { fd, operation, buffer, len, offset, flags } = transfer;
         let (direction, buffers) = match (operation, self.kind(fd)?) {
             (SYNC | SYNC_DATA, _) => return self.fsync(fd),
-            (READ, Kind::File(_)) => (Direction::In, Buffers::one(buffer, len)?),
-            (WRITE, Kind::File(_)) => (Direction::Out, Buffers::one(buffer, len)?),
-            (READ_VECTOR, Kind::File(_)) => (Direction::In, Buffers::many(buffer, len)?),
-            (WRITE_VECTOR, Kind::File(_)) => (Direction::Out, Buffers::many(buffer, len)?),
+            (READ, DescriptorKind::File(_)) => (Direction::In, Buffers::one(buffer, len)?),
+            (WRITE, DescriptorKind::File(_)) => (Direction::Out, Buffers::one(buffer, len)?),
+            (READ_VECTOR, DescriptorKind::File(_)) => (Direction::In, Buffers::many(buffer, len)?),
+            (WRITE_VECTOR, DescriptorKind::File(_)) => {
+                (Direction::Out, Buffers::many(buffer, len)?)
+            }
             (POLL | READ | WRITE | READ_VECTOR | WRITE_VECTOR, _) => {
                 return escape("only the reads, writes and syncs of files are simulated");
             }

@@ -1,6 +1,6 @@
 //! The timers that send signals: `alarm`, `setitimer` and `timer_create`.
 
-use super::descriptor::{Kind, ObjectId};
+use super::descriptor::{DescriptorKind, ObjectId};
 use super::poll::Readiness;
 use super::process::ThreadId;
 use super::signal::Origin;
@@ -40,7 +40,7 @@ impl Kernel {
             alarm.origin.words[1] = i32::try_from(count - 1).unwrap_or(i32::MAX);
             (timer.due_ns, timer.alarm) = (due_ns, Some(alarm));
             let object = self.get(id)?;
-            object.kind = Kind::Timer(timer);
+            object.kind = DescriptorKind::Timer(timer);
             if let (process, 1..) = (object.process, alarm.signal) {
                 self.post_once(process, alarm.thread, alarm.signal, alarm.origin);
             }
@@ -99,7 +99,7 @@ impl Sys<'_> {
     fn add_timer(&mut self, id: i32, clock: i32, alarm: Alarm) -> Outcome<ObjectId> {
         let (mut timer, process) = (Timer::new(self.host(), clock)?, self.process_id());
         timer.alarm = Some(alarm);
-        let object = self.hold(Kind::Timer(timer), process, 0);
+        let object = self.hold(DescriptorKind::Timer(timer), process, 0);
         self.timers.insert(object);
         self.process_mut().timers.insert(id, object);
         Ok(object)

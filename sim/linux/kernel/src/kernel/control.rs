@@ -1,6 +1,6 @@
 //! `fcntl` and `ioctl`.
 
-use super::descriptor::{Kind, Object};
+use super::descriptor::{DescriptorKind, Object};
 use super::guest::Sink;
 use super::{Outcome, Sys, errno, escape};
 use crate::raw::Arg;
@@ -53,24 +53,26 @@ impl Sys<'_> {
             request @ (libc::FIOCLEX | libc::FIONCLEX) => {
                 *self.closes_on_exec(fd)? = request == libc::FIOCLEX;
             }
-            request if matches!(kind, Kind::File(_)) => {
+            request if matches!(kind, DescriptorKind::File(_)) => {
                 return self.file_ioctl(fd, request, argument);
             }
             libc::FIONREAD => argument.write(match kind {
-                Kind::Socket(socket) => socket.available(),
-                Kind::Pipe(_) => self.pipe_len(id),
-                Kind::Inotify(inotify) => Ok(inotify.unread_bytes()),
+                DescriptorKind::Socket(socket) => socket.available(),
+                DescriptorKind::Pipe(_) => self.pipe_len(id),
+                DescriptorKind::Inotify(inotify) => Ok(inotify.unread_bytes()),
                 _ => errno(libc::ENOTTY),
             }? as i32)?,
             // A C library flushes each line for a terminal. Otherwise a kill would lose the assertions in its buffer.
-            libc::TCGETS if matches!(kind, Kind::Output(Sink::Assertions)) => {
+            libc::TCGETS if matches!(kind, DescriptorKind::Output(Sink::Assertions)) => {
                 argument.write_bytes(&[0; TERMIOS_BYTES])?;
             }
             // The range is that of the requests for sockets and interfaces.
-            request @ 0x8900..=0x89ff if matches!(kind, Kind::Socket(_)) => {
+            request @ 0x8900..=0x89ff if matches!(kind, DescriptorKind::Socket(_)) => {
                 return self.interface_ioctl(request, argument);
             }
-            request @ (libc::TIOCOUTQ | libc::FIOASYNC) if matches!(kind, Kind::Socket(_)) => {
+            request @ (libc::TIOCOUTQ | libc::FIOASYNC)
+                if matches!(kind, DescriptorKind::Socket(_)) =>
+            {
                 return escape(format!("request {request:#x} is not simulated"));
             }
             _ => return errno(libc::ENOTTY),

@@ -55,7 +55,7 @@ impl FreeNumbers {
 
 /// What one or more descriptors refer to.
 pub(super) struct Object {
-    pub(super) kind: Kind,
+    pub(super) kind: DescriptorKind,
     pub(super) process: ProcessId,
     /// The flags of `F_GETFL`.
     pub(super) flags: i32,
@@ -71,7 +71,7 @@ pub(super) struct Object {
     references: u32,
 }
 
-pub(super) enum Kind {
+pub(super) enum DescriptorKind {
     File(fs::File),
     /// A device whose output the backend gets.
     Output(Sink),
@@ -102,8 +102,8 @@ impl Object {
 impl Kernel {
     /// Opens descriptors 0 to 2. They look like `/dev/null`, but the output is captured.
     pub(super) fn add_standard_streams(&mut self) {
-        let output = self.add_object(Kind::Output(Sink::Log), 0, libc::O_WRONLY);
-        let input = self.add_object(Kind::Null, 0, libc::O_RDONLY);
+        let output = self.add_object(DescriptorKind::Output(Sink::Log), 0, libc::O_WRONLY);
+        let input = self.add_object(DescriptorKind::Null, 0, libc::O_RDONLY);
         assert_eq!([output, input], [OUTPUT, INPUT]);
         self.descriptors = self.standard_streams();
     }
@@ -115,7 +115,7 @@ impl Kernel {
         }))
     }
 
-    fn add_object(&mut self, kind: Kind, process: ProcessId, flags: i32) -> ObjectId {
+    fn add_object(&mut self, kind: DescriptorKind, process: ProcessId, flags: i32) -> ObjectId {
         self.last_object += 1;
         let id = self.last_object;
         let object = Object {
@@ -135,7 +135,12 @@ impl Kernel {
     }
 
     /// Adds an object that exists without a descriptor, until it is [released](Kernel::release).
-    pub(super) fn hold(&mut self, kind: Kind, process: ProcessId, flags: i32) -> ObjectId {
+    pub(super) fn hold(
+        &mut self,
+        kind: DescriptorKind,
+        process: ProcessId,
+        flags: i32,
+    ) -> ObjectId {
         let id = self.add_object(kind, process, flags);
         self.retain(id);
         id
@@ -199,22 +204,22 @@ impl Kernel {
             self.unwatch(epoll, (id, fd));
         }
         match kind {
-            Kind::File(file) => self.close_file(process, id, &file, flags),
-            Kind::Socket(socket) => self.close_socket(id, *socket),
-            Kind::Pipe(end) => self.close_pipe(process, id, end),
-            Kind::Inotify(_) => self.close_inotify(process, id),
-            Kind::Timer(_) => _ = self.timers.remove(&id),
-            Kind::Epoll(_) => self
+            DescriptorKind::File(file) => self.close_file(process, id, &file, flags),
+            DescriptorKind::Socket(socket) => self.close_socket(id, *socket),
+            DescriptorKind::Pipe(end) => self.close_pipe(process, id, end),
+            DescriptorKind::Inotify(_) => self.close_inotify(process, id),
+            DescriptorKind::Timer(_) => _ = self.timers.remove(&id),
+            DescriptorKind::Epoll(_) => self
                 .objects
                 .values_mut()
                 .for_each(|it| it.watchers.retain(|(epoll, _)| *epoll != id)),
-            Kind::Signals(_) => _ = self.signal_readers.remove(&id),
-            Kind::Output(_)
-            | Kind::Null
-            | Kind::Random
-            | Kind::Counter(_)
-            | Kind::Zero
-            | Kind::Process(_) => {}
+            DescriptorKind::Signals(_) => _ = self.signal_readers.remove(&id),
+            DescriptorKind::Output(_)
+            | DescriptorKind::Null
+            | DescriptorKind::Random
+            | DescriptorKind::Counter(_)
+            | DescriptorKind::Zero
+            | DescriptorKind::Process(_) => {}
         }
     }
 }
@@ -236,14 +241,17 @@ impl Sys<'_> {
     }
 
     /// Creates an object, and returns a descriptor for it.
-    pub(super) fn add(&mut self, kind: Kind, flags: i32) -> Outcome {
+    pub(super) fn add(&mut self, kind: DescriptorKind, flags: i32) -> Outcome {
         self.check_descriptor_limit()?;
         let process = self.process_id();
         // Libraries keep these in statics: tokio a socket pair for signals, and others the entropy device.
         let is_shared = match &kind {
-            Kind::Socket(socket) => socket.is_paired(),
-            Kind::Pipe(end) => self.named_pipe(*end).is_none(),
-            other => matches!(other, Kind::Random | Kind::Null | Kind::Zero),
+            DescriptorKind::Socket(socket) => socket.is_paired(),
+            DescriptorKind::Pipe(end) => self.named_pipe(*end).is_none(),
+            other => matches!(
+                other,
+                DescriptorKind::Random | DescriptorKind::Null | DescriptorKind::Zero
+            ),
         };
         let (id, fd) =
             (self.add_object(kind, process, flags & !libc::O_CLOEXEC), self.next_number());
@@ -386,7 +394,7 @@ impl Sys<'_> {
         }
     }
 
-    pub(super) fn kind(&mut self, fd: i32) -> Outcome<&mut Kind> {
+    pub(super) fn kind(&mut self, fd: i32) -> Outcome<&mut DescriptorKind> {
         let id = self.object(fd)?;
         Ok(&mut self.get(id)?.kind)
     }

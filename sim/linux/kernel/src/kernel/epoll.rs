@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::descriptor::{Kind, Object, ObjectId};
+use super::descriptor::{DescriptorKind, Object, ObjectId};
 use super::poll::{ALWAYS, READABLE};
 use super::scheduler::{Deadline, Wait};
 use super::{Kernel, Outcome, Sys, errno};
@@ -31,7 +31,7 @@ impl Kernel {
     /// Returns the events that apply to an object now.
     pub(super) fn events_of(&self, id: ObjectId) -> u32 {
         match self.objects.get(&id) {
-            Some(Object { kind: Kind::Epoll(epoll), .. }) => {
+            Some(Object { kind: DescriptorKind::Epoll(epoll), .. }) => {
                 let applies = |key: &Key| self.events_of(key.0) & epoll.interests[key].events != 0;
                 READABLE * u32::from(epoll.pending.iter().any(applies))
             }
@@ -74,7 +74,7 @@ impl Kernel {
 
     fn epoll(&mut self, id: ObjectId) -> Outcome<&mut Epoll> {
         match &mut self.get(id)?.kind {
-            Kind::Epoll(epoll) => Ok(epoll),
+            DescriptorKind::Epoll(epoll) => Ok(epoll),
             _ => errno(libc::EINVAL),
         }
     }
@@ -86,7 +86,7 @@ impl Kernel {
 
     /// Returns whether `id` leads to the epoll `outer`, or starts a chain of more than `room` epolls.
     fn nests_badly(&self, id: ObjectId, outer: ObjectId, room: usize) -> bool {
-        let Kind::Epoll(epoll) = &self.objects[&id].kind else { return false };
+        let DescriptorKind::Epoll(epoll) = &self.objects[&id].kind else { return false };
         id == outer
             || room == 0
             || epoll.interests.keys().any(|key| self.nests_badly(key.0, outer, room - 1))
@@ -126,7 +126,7 @@ impl Sys<'_> {
         if flags & !libc::EPOLL_CLOEXEC != 0 {
             return errno(libc::EINVAL);
         }
-        self.add(Kind::Epoll(Epoll::default()), libc::O_RDWR | flags)
+        self.add(DescriptorKind::Epoll(Epoll::default()), libc::O_RDWR | flags)
     }
 
     pub(super) fn epoll_ctl(
@@ -139,7 +139,10 @@ impl Sys<'_> {
         let (id, object) = (self.object(epoll_fd)?, self.object(fd)?);
         if matches!(
             self.get(object)?.kind,
-            Kind::File(_) | Kind::Output(_) | Kind::Null | Kind::Zero
+            DescriptorKind::File(_)
+                | DescriptorKind::Output(_)
+                | DescriptorKind::Null
+                | DescriptorKind::Zero
         ) {
             return errno(libc::EPERM);
         }

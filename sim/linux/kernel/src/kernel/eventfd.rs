@@ -1,6 +1,6 @@
 //! eventfd counters.
 
-use super::descriptor::{CREATION_FLAGS, Kind, ObjectId};
+use super::descriptor::{CREATION_FLAGS, DescriptorKind, ObjectId};
 use super::io::Buffers;
 use super::poll::{READABLE, WRITABLE};
 use super::{Outcome, Sys, errno};
@@ -27,11 +27,12 @@ impl Sys<'_> {
             value: (value as u32).into(),
             is_semaphore: flags & libc::EFD_SEMAPHORE != 0,
         };
-        self.add(Kind::Counter(counter), libc::O_RDWR | flags & CREATION_FLAGS)
+        self.add(DescriptorKind::Counter(counter), libc::O_RDWR | flags & CREATION_FLAGS)
     }
 
     pub(super) fn read_counter(&mut self, id: ObjectId, buffers: &Buffers) -> Outcome {
-        let (Kind::Counter(counter), 8..) = (&mut self.get(id)?.kind, buffers.len()) else {
+        let (DescriptorKind::Counter(counter), 8..) = (&mut self.get(id)?.kind, buffers.len())
+        else {
             return errno(libc::EINVAL);
         };
         let taken = if counter.is_semaphore { counter.value.min(1) } else { counter.value };
@@ -45,7 +46,8 @@ impl Sys<'_> {
 
     pub(super) fn write_counter(&mut self, id: ObjectId, bytes: &[u8]) -> Outcome {
         let added = bytes.try_into().map(u64::from_ne_bytes);
-        let (Kind::Counter(counter), Ok(added @ ..=VALUE_MAX)) = (&mut self.get(id)?.kind, added)
+        let (DescriptorKind::Counter(counter), Ok(added @ ..=VALUE_MAX)) =
+            (&mut self.get(id)?.kind, added)
         else {
             return errno(libc::EINVAL);
         };

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use super::descriptor::{Kind, ObjectId};
+use super::descriptor::{DescriptorKind, ObjectId};
 use super::guest::Sink;
 use super::poll::{ALWAYS, READABLE, WRITABLE};
 use super::scheduler::{Deadline, Wait};
@@ -141,30 +141,30 @@ impl Sys<'_> {
         let id = self.object(fd)?;
         let object = self.get(id)?;
         match (&object.kind, offset) {
-            (Kind::File(_), _) => self.read_file(fd, buffers, offset),
+            (DescriptorKind::File(_), _) => self.read_file(fd, buffers, offset),
             (_, None) if object.flags & libc::O_ACCMODE == libc::O_WRONLY => errno(libc::EBADF),
-            (Kind::Null | Kind::Output(_), _) => Ok(0),
-            (Kind::Zero, _) => buffers.scatter(&vec![0; buffers.len()]),
-            (Kind::Random, _) => buffers.scatter(&self.random(buffers.len())),
+            (DescriptorKind::Null | DescriptorKind::Output(_), _) => Ok(0),
+            (DescriptorKind::Zero, _) => buffers.scatter(&vec![0; buffers.len()]),
+            (DescriptorKind::Random, _) => buffers.scatter(&self.random(buffers.len())),
             (_, Some(_)) => errno(libc::ESPIPE),
-            (Kind::Epoll(_) | Kind::Process(_), None) => errno(libc::EINVAL),
-            (Kind::Counter(_), None) => {
+            (DescriptorKind::Epoll(_) | DescriptorKind::Process(_), None) => errno(libc::EINVAL),
+            (DescriptorKind::Counter(_), None) => {
                 self.blocking(id, Direction::In, 0, |sys| sys.read_counter(id, buffers))
             }
-            (Kind::Timer(_), None) => {
+            (DescriptorKind::Timer(_), None) => {
                 self.blocking(id, Direction::In, 0, |sys| sys.read_timer(id, buffers))
             }
-            (&Kind::Signals(set), None) => {
+            (&DescriptorKind::Signals(set), None) => {
                 self.blocking(id, Direction::In, 0, |sys| sys.read_signals(id, set, buffers))
             }
-            (Kind::Inotify(_), None) => {
+            (DescriptorKind::Inotify(_), None) => {
                 self.blocking(id, Direction::In, 0, |sys| sys.read_inotify(id, buffers))
             }
             _ if buffers.len() == 0 => Ok(0),
-            (Kind::Pipe(_), None) => {
+            (DescriptorKind::Pipe(_), None) => {
                 self.blocking(id, Direction::In, 0, |sys| sys.read_pipe(id, buffers))
             }
-            (Kind::Socket(_), None) => self.receive(fd, buffers, 0, [Arg::NULL; 2]),
+            (DescriptorKind::Socket(_), None) => self.receive(fd, buffers, 0, [Arg::NULL; 2]),
         }
     }
 
@@ -172,25 +172,30 @@ impl Sys<'_> {
         let id = self.object(fd)?;
         let object = self.get(id)?;
         match (&object.kind, offset) {
-            (Kind::File(_), _) => self.write_file(fd, buffers, offset, 0),
-            (&Kind::Output(sink), _) => self.print(sink, buffers),
+            (DescriptorKind::File(_), _) => self.write_file(fd, buffers, offset, 0),
+            (&DescriptorKind::Output(sink), _) => self.print(sink, buffers),
             (_, None) if object.flags & libc::O_ACCMODE == libc::O_RDONLY => errno(libc::EBADF),
-            (Kind::Null | Kind::Zero | Kind::Random, _) => Ok(buffers.len()),
+            (DescriptorKind::Null | DescriptorKind::Zero | DescriptorKind::Random, _) => {
+                Ok(buffers.len())
+            }
             (_, Some(_)) => errno(libc::ESPIPE),
             (
-                Kind::Epoll(_)
-                | Kind::Timer(_)
-                | Kind::Signals(_)
-                | Kind::Inotify(_)
-                | Kind::Process(_),
+                DescriptorKind::Epoll(_)
+                | DescriptorKind::Timer(_)
+                | DescriptorKind::Signals(_)
+                | DescriptorKind::Inotify(_)
+                | DescriptorKind::Process(_),
                 None,
             ) => errno(libc::EINVAL),
-            (Kind::Counter(_), None) => self
+            (DescriptorKind::Counter(_), None) => self
                 .blocking(id, Direction::Out, 0, |sys| sys.write_counter(id, &buffers.gather()?)),
-            (Kind::Pipe(_), None) if buffers.len() == 0 => Ok(0),
-            (Kind::Pipe(_), None) => self
-                .write_whole(id, 0, buffers.len(), |sys, sent| sys.write_pipe(id, buffers, sent)),
-            (Kind::Socket(_), None) => self.send(fd, buffers, 0, [Arg::NULL; 2]),
+            (DescriptorKind::Pipe(_), None) if buffers.len() == 0 => Ok(0),
+            (DescriptorKind::Pipe(_), None) => {
+                self.write_whole(id, 0, buffers.len(), |sys, sent| {
+                    sys.write_pipe(id, buffers, sent)
+                })
+            }
+            (DescriptorKind::Socket(_), None) => self.send(fd, buffers, 0, [Arg::NULL; 2]),
         }
     }
 
@@ -222,7 +227,9 @@ impl Sys<'_> {
             | as_if(libc::RWF_APPEND, libc::O_APPEND);
         match (direction, self.kind(fd)?) {
             (Direction::In, _) => self.read(fd, buffers, offset),
-            (Direction::Out, Kind::File(_)) => self.write_file(fd, buffers, offset, flags),
+            (Direction::Out, DescriptorKind::File(_)) => {
+                self.write_file(fd, buffers, offset, flags)
+            }
             (Direction::Out, _) => self.write(fd, buffers, offset),
         }
     }

@@ -1,6 +1,6 @@
 //! Descriptors that refer to a process. One becomes readable when its process ends.
 
-use super::descriptor::Kind;
+use super::descriptor::DescriptorKind;
 use super::family::Selection;
 use super::process::ProcessId;
 use super::{Outcome, Sys, errno, escape};
@@ -27,7 +27,8 @@ impl Sys<'_> {
     }
 
     pub fn add_pidfd(&mut self, process: ProcessId, flags: i32) -> Outcome {
-        let fd = self.add(Kind::Process(process), libc::O_RDWR | libc::O_CLOEXEC | flags)?;
+        let fd =
+            self.add(DescriptorKind::Process(process), libc::O_RDWR | libc::O_CLOEXEC | flags)?;
         let id = self.last_object;
         let mut pidfds = std::mem::take(&mut self.processes[process].family.pidfds);
         pidfds.retain(|pidfd| self.objects.contains_key(pidfd));
@@ -39,7 +40,7 @@ impl Sys<'_> {
     /// Also returns whether the descriptor blocks.
     pub(super) fn process_of_pidfd(&mut self, fd: i32) -> Outcome<(ProcessId, bool)> {
         let object = &self.objects[&self.object(fd)?];
-        let Kind::Process(process) = object.kind else { return errno(libc::EBADF) };
+        let DescriptorKind::Process(process) = object.kind else { return errno(libc::EBADF) };
         Ok((process, object.blocks()))
     }
 

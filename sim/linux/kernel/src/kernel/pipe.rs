@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::descriptor::{CREATION_FLAGS, Kind, ObjectId};
+use super::descriptor::{CREATION_FLAGS, DescriptorKind, ObjectId};
 use super::fs::Node;
 use super::guest::Sink;
 use super::io::Buffers;
@@ -44,7 +44,9 @@ pub(super) struct End {
 
 impl Kernel {
     fn pipe_of(&mut self, id: ObjectId) -> Outcome<&mut Pipe> {
-        let Kind::Pipe(End { pipe, .. }) = self.get(id)?.kind else { return errno(libc::EBADF) };
+        let DescriptorKind::Pipe(End { pipe, .. }) = self.get(id)?.kind else {
+            return errno(libc::EBADF);
+        };
         Ok(self.pipes.get_mut(&pipe).expect("a pipe lasts as long as its ends"))
     }
 
@@ -80,7 +82,7 @@ impl Kernel {
     }
 
     fn refresh_pipe_of(&mut self, id: ObjectId, edge: u32) {
-        if let Kind::Pipe(end) = self.objects[&id].kind {
+        if let DescriptorKind::Pipe(end) = self.objects[&id].kind {
             self.refresh_ends(end.pipe, edge);
         }
     }
@@ -106,10 +108,10 @@ impl Kernel {
     /// Lets a new isolated process read requests from its standard input, and answer on its standard output.
     pub fn expect_requests(&mut self, process: ProcessId) {
         let end = self.next_end(None, libc::O_WRONLY);
-        let writer = self.hold(Kind::Pipe(end), process, libc::O_WRONLY);
+        let writer = self.hold(DescriptorKind::Pipe(end), process, libc::O_WRONLY);
         let end = self.next_end(Some(end.pipe), libc::O_RDONLY);
-        let reader = self.hold(Kind::Pipe(end), process, libc::O_RDONLY);
-        let answers = self.hold(Kind::Output(Sink::Answers), process, libc::O_WRONLY);
+        let reader = self.hold(DescriptorKind::Pipe(end), process, libc::O_RDONLY);
+        let answers = self.hold(DescriptorKind::Output(Sink::Answers), process, libc::O_WRONLY);
         self.redirect(process, 0, reader);
         self.redirect(process, 1, answers);
         self.processes[process].input = Some(writer);
@@ -201,7 +203,7 @@ impl Sys<'_> {
             let flags = flags | if is_reader { libc::O_RDONLY } else { libc::O_WRONLY };
             sys.check_descriptor_limit()?;
             let end = sys.next_end((!is_reader).then_some(other), flags);
-            sys.add(Kind::Pipe(end), flags)
+            sys.add(DescriptorKind::Pipe(end), flags)
         })?)?;
         Ok(0)
     }
@@ -219,7 +221,7 @@ impl Sys<'_> {
         let end = self.next_end(known, flags);
         self.pipes.entry(end.pipe).and_modify(|pipe| pipe.file = file);
         self.hold_node(node);
-        let fd = self.add(Kind::Pipe(end), flags)?;
+        let fd = self.add(DescriptorKind::Pipe(end), flags)?;
         let id = self.last_object;
         let Pipe { readers, writers, .. } = self.pipe_of(id)?;
         for other in readers.ends.union(&writers.ends).copied().collect::<Vec<_>>() {

@@ -1,6 +1,6 @@
 //! The readiness of objects, and `poll` and `select`.
 
-use super::descriptor::{Kind, OPEN_MAX, ObjectId};
+use super::descriptor::{DescriptorKind, OPEN_MAX, ObjectId};
 use super::scheduler::{Deadline, Wait};
 use super::time::{nanoseconds, timespec};
 use super::{Failure, Kernel, Outcome, Sys, errno, escape};
@@ -42,22 +42,24 @@ impl Kernel {
     pub(super) fn refresh_with_edge(&mut self, id: ObjectId, edge: u32) -> u32 {
         let Some(object) = self.objects.get(&id) else { return 0 };
         let readiness = match &object.kind {
-            Kind::File(_) | Kind::Output(_) | Kind::Null | Kind::Zero | Kind::Random => {
-                Ok(Readiness::of(READABLE | WRITABLE))
-            }
-            Kind::Epoll(_) => return 0,
-            Kind::Counter(counter) => Ok(Readiness::of(counter.events())),
-            Kind::Pipe(end) => Ok(Readiness::of(self.pipe_events(end))),
-            Kind::Inotify(inotify) => Ok(Readiness::of(inotify.events())),
-            &Kind::Process(process) => {
+            DescriptorKind::File(_)
+            | DescriptorKind::Output(_)
+            | DescriptorKind::Null
+            | DescriptorKind::Zero
+            | DescriptorKind::Random => Ok(Readiness::of(READABLE | WRITABLE)),
+            DescriptorKind::Epoll(_) => return 0,
+            DescriptorKind::Counter(counter) => Ok(Readiness::of(counter.events())),
+            DescriptorKind::Pipe(end) => Ok(Readiness::of(self.pipe_events(end))),
+            DescriptorKind::Inotify(inotify) => Ok(Readiness::of(inotify.events())),
+            &DescriptorKind::Process(process) => {
                 Ok(Readiness::of(READABLE * u32::from(!self.processes[process].is_running)))
             }
-            Kind::Signals(set) => {
+            DescriptorKind::Signals(set) => {
                 Ok(Readiness::of(READABLE * u32::from(self.pending_for(object.process) & set != 0)))
             }
-            Kind::Timer(timer) if timer.alarm.is_some() => self.ring(id),
-            Kind::Timer(timer) => Ok(self.timer_readiness(timer)),
-            Kind::Socket(_) => self.advance_socket(id),
+            DescriptorKind::Timer(timer) if timer.alarm.is_some() => self.ring(id),
+            DescriptorKind::Timer(timer) => Ok(self.timer_readiness(timer)),
+            DescriptorKind::Socket(_) => self.advance_socket(id),
         };
         let (Ok(Readiness { events, edges, next_ns }), Some(object)) =
             (readiness, self.objects.get_mut(&id))

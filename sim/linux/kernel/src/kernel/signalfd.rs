@@ -1,6 +1,6 @@
 //! Descriptors from which a process reads its signals.
 
-use super::descriptor::{CREATION_FLAGS, Kind, ObjectId};
+use super::descriptor::{CREATION_FLAGS, DescriptorKind, ObjectId};
 use super::io::Buffers;
 use super::poll::READABLE;
 use super::process::ProcessId;
@@ -35,9 +35,12 @@ impl Sys<'_> {
             return errno(libc::EINVAL);
         }
         let set = set.read::<u64>()? & !UNBLOCKABLE;
-        let fd =
-            if fd == -1 { self.add(Kind::Signals(set), libc::O_RDWR | flags)? as i32 } else { fd };
-        let Kind::Signals(old) = self.kind(fd)? else { return errno(libc::EINVAL) };
+        let fd = if fd == -1 {
+            self.add(DescriptorKind::Signals(set), libc::O_RDWR | flags)? as i32
+        } else {
+            fd
+        };
+        let DescriptorKind::Signals(old) = self.kind(fd)? else { return errno(libc::EINVAL) };
         *old = set;
         let id = self.object(fd)?;
         self.signal_readers.insert(id);

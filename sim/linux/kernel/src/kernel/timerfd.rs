@@ -3,7 +3,7 @@
 use mettle_world::host::Host;
 
 use super::alarm::Alarm;
-use super::descriptor::{CREATION_FLAGS, Kind, ObjectId};
+use super::descriptor::{CREATION_FLAGS, DescriptorKind, ObjectId};
 use super::io::Buffers;
 use super::poll::{READABLE, Readiness};
 use super::time::{nanoseconds, timespec};
@@ -68,7 +68,7 @@ impl Kernel {
 
     /// Returns a timer, and the reading of its clock (ns).
     pub(super) fn timer(&mut self, id: ObjectId) -> Outcome<(Timer, u64)> {
-        let Kind::Timer(timer) = self.get(id)?.kind else { return errno(libc::EINVAL) };
+        let DescriptorKind::Timer(timer) = self.get(id)?.kind else { return errno(libc::EINVAL) };
         Ok((timer, self.reading_on(timer.host, timer.is_wall)))
     }
 
@@ -99,7 +99,7 @@ impl Kernel {
         });
         let object = self.get(id)?;
         (object.kind, object.ready) =
-            (Kind::Timer(Timer { is_wall, due_ns, interval_ns, ..timer }), 0);
+            (DescriptorKind::Timer(Timer { is_wall, due_ns, interval_ns, ..timer }), 0);
         self.refresh(id);
         Ok(0)
     }
@@ -132,7 +132,7 @@ impl Kernel {
             _ if buffers.len() < size_of::<u64>() => errno(libc::EINVAL),
             (0, _) => errno(libc::EAGAIN),
             (count, due_ns) => {
-                self.get(id)?.kind = Kind::Timer(Timer { due_ns, ..timer });
+                self.get(id)?.kind = DescriptorKind::Timer(Timer { due_ns, ..timer });
                 buffers.scatter(&count.to_ne_bytes())
             }
         }
@@ -145,7 +145,7 @@ impl Sys<'_> {
             return errno(libc::EINVAL);
         }
         let timer = Timer::new(self.host(), clock)?;
-        let fd = self.add(Kind::Timer(timer), libc::O_RDWR | flags)?;
+        let fd = self.add(DescriptorKind::Timer(timer), libc::O_RDWR | flags)?;
         let id = self.object(fd as i32)?;
         self.timers.insert(id);
         Ok(fd)

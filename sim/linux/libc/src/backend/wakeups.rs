@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use mettle_kernel::process::ThreadId;
 use mettle_kernel::scheduler::Wait;
-use mettle_kernel::{Call, HAS_SHARED_WAKEUP, Outcome, Sys};
+use mettle_kernel::{Call, Outcome, Sys};
 
 use super::{locked, output};
 
@@ -23,7 +23,7 @@ pub(super) fn futex(sys: &mut Sys, call: Call) -> Outcome {
     let [address, operation, value, ..] = call.args;
     if sys.host().member().is_none()
         || ARE_ALLOWED.load(Ordering::Relaxed)
-        || HAS_SHARED_WAKEUP.load(Ordering::Relaxed)
+        || sys.totals.has_shared_wakeup
     {
         return sys.serve(call);
     }
@@ -45,7 +45,7 @@ pub(super) fn futex(sys: &mut Sys, call: Call) -> Outcome {
                 thread.name, sys.processes[thread.process].socket_owner.host
             );
             output::log(sys.host(), warning);
-            HAS_SHARED_WAKEUP.store(true, Ordering::Relaxed);
+            sys.totals.has_shared_wakeup = true;
             break;
         }
     }

@@ -1,4 +1,4 @@
-//! The system call by which an isolated process reaches the simulator. Its arguments are a [`Kind`], a text and a
+//! The system call by which an isolated process reaches the simulator. Its arguments are a [`MessageKind`], a text and a
 //! buffer, the last two with their lengths.
 
 use std::ffi::{c_int, c_long, c_void};
@@ -14,7 +14,7 @@ pub(crate) const STACK_SIGNAL: c_int = fault::SAMPLE;
 const FRAMES_MAX: usize = 160;
 
 #[derive(Clone, Copy)]
-pub(crate) enum Kind {
+pub(crate) enum MessageKind {
     /// The test has reached its simulation. The result is 1 if panics may unwind.
     Started,
     /// The result is the length of the reply, which is in the buffer if it fits.
@@ -30,7 +30,7 @@ pub(crate) enum Kind {
     Panicked,
 }
 
-pub(crate) fn send(kind: Kind, text: &[u8], buffer: &mut [u8]) -> usize {
+pub(crate) fn send(kind: MessageKind, text: &[u8], buffer: &mut [u8]) -> usize {
     let (start, len) = (buffer.as_mut_ptr(), buffer.len());
     // SAFETY: the simulator stays within both slices, and the real kernel rejects the call.
     let result =
@@ -39,7 +39,7 @@ pub(crate) fn send(kind: Kind, text: &[u8], buffer: &mut [u8]) -> usize {
 }
 
 /// It does not allocate, because a signal handler calls it.
-pub(crate) fn send_with_stack(kind: Kind, text: &[u8]) {
+pub(crate) fn send_with_stack(kind: MessageKind, text: &[u8]) {
     let mut frames = [[0; 4]; FRAMES_MAX];
     let count = unwind::offsets(&mut frames);
     send(kind, text, frames[..count].as_flattened_mut());
@@ -47,7 +47,7 @@ pub(crate) fn send_with_stack(kind: Kind, text: &[u8]) {
 
 pub(super) fn install() -> io::Result<()> {
     unsafe extern "C" fn on_signal(_: c_int, _: *mut libc::siginfo_t, _: *mut c_void) {
-        send_with_stack(Kind::Stack, &[]);
+        send_with_stack(MessageKind::Stack, &[]);
     }
     // The first walk makes system calls, and the handler may make none.
     unwind::offsets(&mut [[0; 4]]);

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::{Crashes, Draw, Model, ReplyFormat};
 use data::{HEADER_BYTES, VALUE_BYTES_MAX};
 pub use data::{Key, Value};
-use spec::Action;
+use spec::StoreAction;
 pub use spec::{Contents, Mismatch, Recorded, Spec};
 use versions::Status;
 
@@ -168,18 +168,18 @@ impl<O: Options> Model for Store<O> {
     }
 
     fn record(op: &Op, reply: Option<&Reply>) -> Option<Recorded> {
-        let write = |changes| Action::Write { id: 0, changes, status: Status::DURABLE };
+        let write = |changes| StoreAction::Write { id: 0, changes, status: Status::DURABLE };
         Some(Recorded(match (op, reply) {
             (Op::Put(key, value), None | Some(Reply::Done)) => write(vec![(*key, Some(*value))]),
             (Op::Delete(key), None | Some(Reply::Done)) => write(vec![(*key, None)]),
             (Op::Batch(changes), None | Some(Reply::Done)) => write(changes.clone()),
-            (Op::Flush, None | Some(Reply::Done)) => Action::Flush,
-            (Op::Get(key), Some(Reply::Value(value))) => Action::Get(*key, *value),
+            (Op::Flush, None | Some(Reply::Done)) => StoreAction::Flush,
+            (Op::Get(key), Some(Reply::Value(value))) => StoreAction::Get(*key, *value),
             (&Op::Scan(first, end), Some(Reply::Entries(entries)))
                 if entries.is_sorted_by(|a, b| a.0 < b.0)
                     && entries.iter().all(|(key, _)| (first..end).contains(key)) =>
             {
-                Action::Scan(first..end, entries.iter().copied().collect())
+                StoreAction::Scan(first..end, entries.iter().copied().collect())
             }
             _ => return None,
         }))

@@ -18,10 +18,10 @@ pub struct Spec;
 
 /// An operation with its reply, as [`Spec`] sees it.
 #[derive(Clone, Debug)]
-pub struct Recorded(pub(super) Action);
+pub struct Recorded(pub(super) StoreAction);
 
 #[derive(Clone, Debug)]
-pub(super) enum Action {
+pub(super) enum StoreAction {
     Write { id: usize, changes: Vec<(Key, Option<Value>)>, status: Status },
     Get(Key, Option<Value>),
     Scan(Range<Key>, BTreeMap<Key, Value>),
@@ -91,11 +91,11 @@ impl mettle_search::Model for Spec {
 
     fn step(&self, state: &Contents, op: &Recorded) -> Result<Contents, Mismatch> {
         match &op.0 {
-            Action::Write { id, changes, status } => {
+            StoreAction::Write { id, changes, status } => {
                 Ok(state.changed(|it| it.write(*id, changes, *status)))
             }
-            Action::Get(key, value) => state.read(*key, *value),
-            Action::Scan(range, entries) => {
+            StoreAction::Get(key, value) => state.read(*key, *value),
+            StoreAction::Scan(range, entries) => {
                 // The values come first, because each identifies its write.
                 let next = entries
                     .iter()
@@ -105,9 +105,9 @@ impl mettle_search::Model for Spec {
                     .filter(|key| range.contains(key) && !entries.contains_key(key))
                     .try_fold(next, |next, key| next.read(key, None))
             }
-            Action::Flush => Ok(state.changed(Versions::flush)),
-            Action::Crash => Ok(state.changed(Versions::crash)),
-            Action::Nothing => Ok(state.clone()),
+            StoreAction::Flush => Ok(state.changed(Versions::flush)),
+            StoreAction::Crash => Ok(state.changed(Versions::crash)),
+            StoreAction::Nothing => Ok(state.clone()),
         }
     }
 
@@ -121,7 +121,7 @@ impl mettle_search::Model for Spec {
 
     /// The read of a value settles the same doubts wherever it is placed. An absent key may have several explanations.
     fn is_pure(&self, op: &Recorded) -> bool {
-        matches!(op.0, Action::Get(_, Some(_)) | Action::Nothing)
+        matches!(op.0, StoreAction::Get(_, Some(_)) | StoreAction::Nothing)
     }
 }
 
@@ -135,8 +135,8 @@ fn first_reads(calls: &[Call<Recorded>]) -> BTreeMap<Value, u64> {
             *time = returned.min(*time);
         };
         match &call.op.0 {
-            Action::Get(_, Some(value)) => add(value),
-            Action::Scan(_, entries) => entries.values().for_each(add),
+            StoreAction::Get(_, Some(value)) => add(value),
+            StoreAction::Scan(_, entries) => entries.values().for_each(add),
             _ => {}
         }
     }
@@ -147,13 +147,13 @@ fn first_reads(calls: &[Call<Recorded>]) -> BTreeMap<Value, u64> {
 /// double the search.
 pub(super) fn prepare(calls: &mut Vec<Call<Recorded>>, crashes: &Crashes, needs_flush: bool) {
     let (first_reads, times) = (first_reads(calls), crashes.times());
-    let flushes = calls.iter().filter(|it| matches!(it.op.0, Action::Flush));
+    let flushes = calls.iter().filter(|it| matches!(it.op.0, StoreAction::Flush));
     let flushes: BTreeSet<(u64, u64)> =
         flushes.filter_map(|it| Some((it.call, it.returned?))).collect();
     for (index, Call { op: Recorded(action), call, returned }) in calls.iter_mut().enumerate() {
         let crash = times.get(times.partition_point(|time| time < call)).copied();
         let is_irrelevant = match action {
-            Action::Write { id, changes, status } => {
+            StoreAction::Write { id, changes, status } => {
                 *id = index;
                 let read = changes.iter().filter_map(|it| first_reads.get(&it.1?).copied()).min();
                 let is_unseen = returned.is_none() && read.is_none();
@@ -167,16 +167,16 @@ pub(super) fn prepare(calls: &mut Vec<Call<Recorded>>, crashes: &Crashes, needs_
                     needs_flush && crash.is_some_and(|crash| flush.is_none_or(|it| crash < it.1));
                 is_unseen && changes.iter().all(|(_, value)| value.is_some())
             }
-            Action::Flush => returned.is_none() || !needs_flush,
+            StoreAction::Flush => returned.is_none() || !needs_flush,
             _ => false,
         };
         if is_irrelevant {
-            (*action, *returned) = (Action::Nothing, Some(*call));
+            (*action, *returned) = (StoreAction::Nothing, Some(*call));
         }
     }
     if needs_flush {
         calls.extend(times.iter().map(|time| Call {
-            op: Recorded(Action::Crash),
+            op: Recorded(StoreAction::Crash),
             call: time + 1,
             returned: Some(time + 1),
         }));

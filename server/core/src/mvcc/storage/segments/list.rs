@@ -16,13 +16,13 @@ const RUN: usize = if cfg!(test) { 4 } else { 128 };
 #[derive(Clone, Debug, Default)]
 pub(super) struct List {
     /// No run is empty.
-    runs: Vec<Run>,
+    runs: Vec<SegmentRun>,
     bytes: u64,
     removed_bytes: u64,
 }
 
 #[derive(Clone, Debug)]
-struct Run {
+struct SegmentRun {
     /// The list index of the run's first segment.
     first: usize,
     held: Arc<[SegmentEntry]>,
@@ -90,7 +90,7 @@ impl List {
         self.bytes -= u64::from(bytes);
         self.removed_bytes += u64::from(bytes);
         let run = self.run_of(at);
-        let Run { first, held } = &mut self.runs[run];
+        let SegmentRun { first, held } = &mut self.runs[run];
         let alive = &mut Arc::make_mut(held)[at - *first].alive;
         alive.remove(number, bytes);
         alive
@@ -123,7 +123,8 @@ impl List {
         }
         let each = all.len().div_ceil(all.len().div_ceil(crate::threshold!(RUN, 2)).max(1)).max(1);
         let start = runs.start;
-        self.runs.splice(runs, all.chunks(each).map(|held| Run { first, held: held.into() }));
+        self.runs
+            .splice(runs, all.chunks(each).map(|held| SegmentRun { first, held: held.into() }));
         for run in &mut self.runs[start..] {
             run.first = first;
             first += run.held.len();

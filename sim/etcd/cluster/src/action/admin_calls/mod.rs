@@ -17,7 +17,7 @@ use super::operator::change::is_on;
 use crate::client::Client;
 use crate::context::RunContext;
 use crate::show::{Show as _, list};
-pub(crate) use table::Kind;
+pub(crate) use table::MemberKind;
 use table::{Call, Outcome, Situation};
 
 /// The attempts, an election timeout apart, within which a calm cluster must decide a call.
@@ -25,34 +25,35 @@ const ATTEMPTS: u32 = 10;
 
 /// The member that a call names.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Target {
-    pub(crate) kind: Kind,
+pub(crate) struct CallTarget {
+    pub(crate) kind: MemberKind,
     id: u64,
     urls: Vec<String>,
     machine: Option<Member>,
 }
 
-impl Target {
+impl CallTarget {
     /// Returns a target that has no machine.
-    pub(crate) fn absent(kind: Kind, id: u64, url: String) -> Target {
-        Target { kind, id, urls: vec![url], machine: None }
+    pub(crate) fn absent(kind: MemberKind, id: u64, url: String) -> CallTarget {
+        CallTarget { kind, id, urls: vec![url], machine: None }
     }
 
     /// Returns an unknown member, and the listed ones.
-    pub(crate) fn all(run: &RunContext, members: &[Listed]) -> Vec<Target> {
+    pub(crate) fn all(run: &RunContext, members: &[Listed]) -> Vec<CallTarget> {
         let voters = members.iter().filter(|it| !it.is_learner).count();
         let listed = members.iter().filter_map(|it| {
             let machine = machine_of(run, it)?;
             let kind = match (run.model().machine(machine).role, it.is_learner) {
-                (Role::Replica, true) => Kind::Replica,
-                (_, true) => Kind::Learner,
-                (Role::Arbiter, false) => Kind::Arbiter,
-                _ if voters == 1 => Kind::OnlyVoter,
-                _ => Kind::Voter,
+                (Role::Replica, true) => MemberKind::Replica,
+                (_, true) => MemberKind::Learner,
+                (Role::Arbiter, false) => MemberKind::Arbiter,
+                _ if voters == 1 => MemberKind::OnlyVoter,
+                _ => MemberKind::Voter,
             };
-            Some(Target { kind, id: it.id, urls: it.peer_urls.clone(), machine: Some(machine) })
+            Some(CallTarget { kind, id: it.id, urls: it.peer_urls.clone(), machine: Some(machine) })
         });
-        let unknown = Target::absent(Kind::Unknown, 0x0bad_1d00, peer_url(Member::first()));
+        let unknown =
+            CallTarget::absent(MemberKind::Unknown, 0x0bad_1d00, peer_url(Member::first()));
         [unknown].into_iter().chain(listed).collect()
     }
 }
@@ -66,15 +67,15 @@ fn machine_of(run: &RunContext, listed: &Listed) -> Option<Member> {
 pub(crate) struct Case {
     pub(crate) at: Member,
     call: Call,
-    pub(crate) target: Target,
+    pub(crate) target: CallTarget,
 }
 
 impl Case {
     /// Returns every call to `at`. Those that take no target come with the unknown one.
-    pub(crate) fn all(at: Member, targets: &[Target]) -> Vec<Case> {
+    pub(crate) fn all(at: Member, targets: &[CallTarget]) -> Vec<Case> {
         let mut cases = Vec::new();
         for target in targets {
-            let plain = table::without_target().filter(|_| target.kind == Kind::Unknown);
+            let plain = table::without_target().filter(|_| target.kind == MemberKind::Unknown);
             let calls = table::WITH_TARGET.iter().copied().chain(plain);
             cases.extend(calls.map(|call| Case { at, call, target: target.clone() }));
         }
@@ -107,7 +108,7 @@ pub(crate) struct Caller<'a> {
 
 impl Caller<'_> {
     /// Sends all members of a calm cluster every call with these targets, and requires each result.
-    pub(crate) async fn require_all(&self, targets: &[Target]) {
+    pub(crate) async fn require_all(&self, targets: &[CallTarget]) {
         join_all(self.run.model().members().into_iter().map(|at| async move {
             // The receiver must have applied the addition or removal of the targets.
             if self.client.member_list(at, true, self.run.spec.converge_ns).await.is_err() {
@@ -140,7 +141,7 @@ impl Caller<'_> {
         let elections = run.observer.leader_changes();
         let may_transfer = call == Call::MoveLeader && target.machine.is_some_and(|it| it != at);
         table::expected(call, target.kind, before)?;
-        if may_transfer && target.kind == Kind::Voter && before.leads == Some(true) {
+        if may_transfer && target.kind == MemberKind::Voter && before.leads == Some(true) {
             return None;
         }
         let result =

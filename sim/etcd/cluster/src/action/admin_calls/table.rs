@@ -7,7 +7,7 @@ use tonic::Status;
 
 /// What a member id stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum MemberKind {
     Voter,
     OnlyVoter,
     Arbiter,
@@ -51,17 +51,17 @@ pub(super) enum Call {
     CancelDowngrade,
 }
 
-impl fmt::Display for Kind {
+impl fmt::Display for MemberKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Kind::Voter => "voter",
-            Kind::OnlyVoter => "only voter",
-            Kind::Arbiter => "arbiter",
-            Kind::Replica => "read replica",
-            Kind::Learner => "learner",
-            Kind::Unstarted => "unstarted learner",
-            Kind::Removed => "removed member",
-            Kind::Unknown => "unknown member",
+            MemberKind::Voter => "voter",
+            MemberKind::OnlyVoter => "only voter",
+            MemberKind::Arbiter => "arbiter",
+            MemberKind::Replica => "read replica",
+            MemberKind::Learner => "learner",
+            MemberKind::Unstarted => "unstarted learner",
+            MemberKind::Removed => "removed member",
+            MemberKind::Unknown => "unknown member",
         })
     }
 }
@@ -165,8 +165,8 @@ const DOWNGRADING: Outcome = (FailedPrecondition, "downgrade job in progress");
 
 /// Returns the possible results of a call. Returns `None` if it could change the membership or slow a member down,
 /// however late it arrives. The operator's actions make those calls.
-pub(super) fn expected(call: Call, target: Kind, at: Situation) -> Option<Vec<Outcome>> {
-    let is_absent = matches!(target, Kind::Removed | Kind::Unknown);
+pub(super) fn expected(call: Call, target: MemberKind, at: Situation) -> Option<Vec<Outcome>> {
+    let is_absent = matches!(target, MemberKind::Removed | MemberKind::Unknown);
     let any = |all: &[(Outcome, bool)]| all.iter().filter(|it| it.1).map(|it| it.0).collect();
     Some(match (call, target) {
         (Call::Health("none"), _) => vec![(NotFound, "unknown service")],
@@ -174,8 +174,10 @@ pub(super) fn expected(call: Call, target: Kind, at: Situation) -> Option<Vec<Ou
         _ if at.is_arbiter => vec![ARBITER],
         (Call::AddAgain, _) if is_absent => return None,
         (Call::MoveLeader, _) => {
-            let (may_lead, is_fit) =
-                (at.leads != Some(false), matches!(target, Kind::Voter | Kind::OnlyVoter));
+            let (may_lead, is_fit) = (
+                at.leads != Some(false),
+                matches!(target, MemberKind::Voter | MemberKind::OnlyVoter),
+            );
             // A deposed leader may not know a new voter.
             let is_bad = may_lead && !(is_fit && at.is_calm);
             any(&[
@@ -185,9 +187,11 @@ pub(super) fn expected(call: Call, target: Kind, at: Situation) -> Option<Vec<Ou
             ])
         }
         _ if is_absent && WITH_TARGET.contains(&call) => vec![NOT_FOUND],
-        (Call::Promote, Kind::Voter | Kind::OnlyVoter | Kind::Arbiter) => vec![NOT_LEARNER],
-        (Call::Promote, Kind::Replica) => any(&[(REPLICA, true), (LAGS, !at.is_calm)]),
-        (Call::Promote, Kind::Unstarted) => vec![LAGS],
+        (Call::Promote, MemberKind::Voter | MemberKind::OnlyVoter | MemberKind::Arbiter) => {
+            vec![NOT_LEARNER]
+        }
+        (Call::Promote, MemberKind::Replica) => any(&[(REPLICA, true), (LAGS, !at.is_calm)]),
+        (Call::Promote, MemberKind::Unstarted) => vec![LAGS],
         // The receiver decides this alone, and may not have applied the target's addition.
         (Call::UpdateMalformed, _) => any(&[(BAD_URL, true), (NOT_FOUND, !at.is_calm)]),
         (Call::AddMalformed, _) => vec![BAD_URL],
@@ -202,9 +206,11 @@ pub(super) fn expected(call: Call, target: Kind, at: Situation) -> Option<Vec<Ou
         (Call::ValidateDowngrade("3.7"), _) => vec![BAD_VERSION],
         (Call::ValidateDowngrade(_), _) => vec![(InvalidArgument, "target version format")],
         _ if !at.is_calm => return None,
-        (Call::Remove, Kind::OnlyVoter) => vec![(Code::Unknown, "not enough started members")],
+        (Call::Remove, MemberKind::OnlyVoter) => {
+            vec![(Code::Unknown, "not enough started members")]
+        }
         (Call::UpdateSame | Call::Defragment | Call::Snapshot, _) => vec![OK],
-        (Call::UpdateTaken, _) if target != Kind::OnlyVoter => vec![URL_TAKEN],
+        (Call::UpdateTaken, _) if target != MemberKind::OnlyVoter => vec![URL_TAKEN],
         // An id derives from the URLs and the current second.
         (Call::AddAgain, _) => vec![URL_TAKEN, ID_TAKEN],
         (Call::CancelDowngrade, _) if !at.may_downgrade => {
@@ -236,8 +242,8 @@ mod tests {
             let expected = expected(Call::MoveLeader, target, leader).unwrap();
             results.map(|(code, text)| is_right(&Status::new(code, text), &expected))
         };
-        assert_eq!(moves_to(Kind::Voter), [Some(true), Some(false), Some(false), None]);
-        assert_eq!(moves_to(Kind::Arbiter), [Some(false), Some(true), Some(false), None]);
-        assert_eq!(expected(Call::Remove, Kind::Voter, leader), None);
+        assert_eq!(moves_to(MemberKind::Voter), [Some(true), Some(false), Some(false), None]);
+        assert_eq!(moves_to(MemberKind::Arbiter), [Some(false), Some(true), Some(false), None]);
+        assert_eq!(expected(Call::Remove, MemberKind::Voter, leader), None);
     }
 }

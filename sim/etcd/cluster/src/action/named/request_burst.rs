@@ -12,7 +12,7 @@ use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
 
-use crate::action::admin_calls::{Caller, Case, Kind, Target};
+use crate::action::admin_calls::{CallTarget, Caller, Case, Kind};
 use crate::action::registry::register;
 use crate::client::{Act, Client, Credentials, TimedAct, WatchSession};
 use crate::context::RunContext;
@@ -163,8 +163,8 @@ impl Burst<'_> {
         }
     }
 
-    async fn targets(&self, linearizable: bool, deadline_ns: u64) -> Vec<Target> {
+    async fn targets(&self, linearizable: bool, deadline_ns: u64) -> Vec<CallTarget> {
         let listed = self.client.member_list(self.other, linearizable, deadline_ns).await;
-        Target::all(self.run, &listed.unwrap_or_default().members)
+        CallTarget::all(self.run, &listed.unwrap_or_default().members)
     }
 }

@@ -3,7 +3,7 @@
 use mettle_world::stream::Stream;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, below, flag};
+use super::{AccessAction, below, flag};
 
 /// One step of a contest. Numbers select a name, a lease, a key or a waiter, and wrap around.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -53,7 +53,7 @@ pub(crate) enum Claimed {
     Omitted,
 }
 
-pub(super) fn action(stream: &mut Stream) -> Action {
+pub(super) fn action(stream: &mut Stream) -> AccessAction {
     // Most calls share the first name, so that its queue grows.
     let name = [0, 0, 0, 0, 0, 0, 1, 1, 2, 3][stream.below(10) as usize];
     let (key, lease, campaign) = (below(stream, 240), below(stream, 4), flag(stream));
@@ -64,7 +64,7 @@ pub(super) fn action(stream: &mut Stream) -> Action {
         3 => Claimed::Omitted,
         _ => Claimed::Created(0),
     };
-    Action::Contest(match stream.below(40) {
+    AccessAction::Contest(match stream.below(40) {
         0..=13 => Move::Join { name, lease, campaign },
         14 => Move::Vanish { ms: below(stream, 6), campaign },
         15..=18 => Move::Cancel(key),

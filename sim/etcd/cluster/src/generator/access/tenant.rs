@@ -3,7 +3,7 @@
 use mettle_world::stream::Stream;
 use serde::{Deserialize, Serialize};
 
-use super::{Action, below, flag};
+use super::{AccessAction, below, flag};
 
 /// The keys at which ranges begin and end, in order. No key lies between `a` and `a\0`.
 pub(crate) const POINTS: [&str; 8] = ["a", "a\0", "b", "c", "c\0", "d", "e", "f"];
@@ -92,11 +92,11 @@ pub(crate) enum Query {
     },
 }
 
-pub(super) fn action(stream: &mut Stream) -> Action {
+pub(super) fn action(stream: &mut Stream) -> AccessAction {
     let call = below(stream, 240);
-    Action::Query(match stream.below(24) {
+    AccessAction::Query(match stream.below(24) {
         0..=4 => return edit(stream),
-        5 => return Action::InvalidEdit(call),
+        5 => return AccessAction::InvalidEdit(call),
         6..=9 => Query::Plain(part(stream)),
         10 => Query::Serializable(keys(stream)),
         11..=14 => Query::Txn([(); 3].map(|()| (part(stream), below(stream, 8)))),
@@ -107,7 +107,7 @@ pub(super) fn action(stream: &mut Stream) -> Action {
     })
 }
 
-fn edit(stream: &mut Stream) -> Action {
+fn edit(stream: &mut Stream) -> AccessAction {
     let edit = match stream.below(24) {
         0 => Edit::AddUser,
         1 => Edit::AddRole,
@@ -128,7 +128,7 @@ fn edit(stream: &mut Stream) -> Action {
         _ => None,
     };
     let role = below(stream, ROOT_ROLE + u8::from(may_be_root));
-    Action::Edit { edit, role, then, reuses_range: flag(stream) }
+    AccessAction::Edit { edit, role, then, reuses_range: flag(stream) }
 }
 
 pub(crate) fn grant(stream: &mut Stream) -> Edit {

@@ -33,7 +33,7 @@ use super::{Phase, Stage};
 use crate::client::ClientProcesses;
 use crate::context::RunContext;
 use crate::context::ledger::Effect;
-use rig::{Checked, Failure, Rig};
+use rig::{Checked, Rig, RigFailure};
 use tap::FAULT;
 
 type Script = for<'r> fn(&'r Rig) -> BoxFuture<'r, Checked>;
@@ -202,7 +202,7 @@ async fn conduct(run: &RunContext, step: Step, check: &'static str, session: Scr
 }
 
 /// Returns a failure if a member without clients stays overloaded. A leaked budget would otherwise excuse every session.
-async fn lasting_overload(run: &RunContext, member: Member) -> Option<Failure> {
+async fn lasting_overload(run: &RunContext, member: Member) -> Option<RigFailure> {
     let (node, own) = (Handle::current().create_node().name("session").build(), run.clone());
     let stream = stream(run, checks::MEMBER_BASELINE, 2);
     let script: Script = |it| baseline::admits_requests(it).boxed();

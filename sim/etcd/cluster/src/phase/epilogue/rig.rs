@@ -23,29 +23,29 @@ use crate::show::Show;
 
 pub(super) const CALLER: ClientNumber = ClientNumber::auxiliary(57);
 
-pub(super) type Checked<T = ()> = Result<T, Failure>;
+pub(super) type Checked<T = ()> = Result<T, RigFailure>;
 
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(super) struct RigFailure {
     /// `None` for the session's own check.
     pub(super) check: Option<&'static str>,
     pub(super) reason: String,
 }
 
-impl Failure {
-    pub(super) fn of(self, check: &'static str) -> Failure {
-        Failure { check: self.check.or(Some(check)), ..self }
+impl RigFailure {
+    pub(super) fn of(self, check: &'static str) -> RigFailure {
+        RigFailure { check: self.check.or(Some(check)), ..self }
     }
 }
 
-impl From<String> for Failure {
-    fn from(reason: String) -> Failure {
-        Failure { check: None, reason }
+impl From<String> for RigFailure {
+    fn from(reason: String) -> RigFailure {
+        RigFailure { check: None, reason }
     }
 }
 
-impl From<Status> for Failure {
-    fn from(status: Status) -> Failure {
+impl From<Status> for RigFailure {
+    fn from(status: Status) -> RigFailure {
         format!(
             "a valid request failed on a healthy cluster: {:?}, {}",
             status.code(),
@@ -55,8 +55,8 @@ impl From<Status> for Failure {
     }
 }
 
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
+impl From<Error> for RigFailure {
+    fn from(error: Error) -> RigFailure {
         format!("a call of the library failed on a healthy cluster: {error}").into()
     }
 }

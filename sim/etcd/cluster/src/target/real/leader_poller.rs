@@ -43,7 +43,7 @@ impl Observer {
             });
         }
         let due = state.waits.due(Some(member), |waited| is_polled(waited, &polled, is_elected));
-        state.standings.stands(now_ns, member, polled);
+        state.standings.update(now_ns, member, polled);
         drop(state);
         wake_all(due);
     }

@@ -15,7 +15,7 @@ use crate::client::accounts::{
     APP, ROOT, add_user, grant, is_denial, is_stale_token, password, permission, revoke,
     set_password,
 };
-use crate::generator::access::{Action, USERS};
+use crate::generator::access::{AccessAction, USERS};
 
 /// One call that changes the policy. Each is safe to retry.
 #[derive(Clone, Copy)]
@@ -129,28 +129,32 @@ impl Actor {
         Ok(())
     }
 
-    pub(super) async fn change(&mut self, user: Option<u8>, action: Action) -> Result<(), Status> {
+    pub(super) async fn change(
+        &mut self,
+        user: Option<u8>,
+        action: AccessAction,
+    ) -> Result<(), Status> {
         let changing = self.shared().changing.clone();
         let _held = changing.lock().await;
         let (role, user) = (user.unwrap_or(USERS), user.unwrap_or(0));
         let password = self.shared().passwords[usize::from(user)] + 1;
         let own_role = Step::Set(Setting::Role { user, role }, 1);
         let steps = match action {
-            Action::Permit { slot, read, write } => vec![Step::Set(
+            AccessAction::Permit { slot, read, write } => vec![Step::Set(
                 Setting::Permission { role, slot },
                 u32::from(read) * READ + u32::from(write) * WRITE,
             )],
-            Action::SharedRole(has) => {
+            AccessAction::SharedRole(has) => {
                 vec![Step::Set(Setting::Role { user, role: USERS }, has.into())]
             }
-            Action::Disable { ms } => {
+            AccessAction::Disable { ms } => {
                 self.find_member().await?;
                 self.in_order(&[Step::Set(Setting::Enabled, 0)]).await?;
                 self.run.sleep_until(self.after(ms)).await;
                 return self.enable().await;
             }
-            Action::ChangePassword => vec![Step::Set(Setting::Password { user }, password)],
-            Action::ReplaceUser => {
+            AccessAction::ChangePassword => vec![Step::Set(Setting::Password { user }, password)],
+            AccessAction::ReplaceUser => {
                 vec![Step::DeleteUser(user), Step::AddUser(user, password), own_role]
             }
             _ => vec![Step::DeleteRole(role), Step::AddRole(role), own_role],

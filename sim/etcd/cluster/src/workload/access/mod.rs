@@ -36,7 +36,7 @@ use crate::client::Transport;
 use crate::client::accounts::{APP, ROOT, is_stale_token};
 use crate::context::RunContext;
 use crate::context::script::{Miss, Script};
-use crate::generator::access::{Action, Operation, draw};
+use crate::generator::access::{AccessAction, Operation, draw};
 use actor::Actor;
 
 pub(super) const WORKLOAD: Workload =
@@ -58,11 +58,11 @@ fn start(run: &RunContext, tasks: &mut Tasks<'_>) {
     for step in steps {
         run.workload_recorder.called(Some(step.clone()), Member::of(step.member));
         let operation = Operation::of(&step).expect("the recorded workload was validated");
-        if matches!(operation.action, Action::SetUp) {
+        if matches!(operation.action, AccessAction::SetUp) {
             set_up_ns = step.at_ns;
         }
-        may_disable |= matches!(operation.action, Action::Disable { .. });
-        enables_early |= matches!(operation.action, Action::InvalidEdit(_));
+        may_disable |= matches!(operation.action, AccessAction::Disable { .. });
+        enables_early |= matches!(operation.action, AccessAction::InvalidEdit(_));
         let queue = queues.entry(step.name.client - Step::ACCESS_CLIENTS.start + 1).or_default();
         queue.get_mut().expect("no holder panics").push_back((step, operation));
     }
@@ -114,9 +114,11 @@ async fn operate(mut actor: Actor, queue: &Queue) {
                     .run
                     .model()
                     .not_checked("access operations that need the built-in server".to_owned()),
-                Action::LetExpire => drop(Box::pin(actor.let_expire()).await),
-                Action::GatewayCertificate => Box::pin(actor.use_certificate_at_gateway()).await,
-                Action::Contest(step) => {
+                AccessAction::LetExpire => drop(Box::pin(actor.let_expire()).await),
+                AccessAction::GatewayCertificate => {
+                    Box::pin(actor.use_certificate_at_gateway()).await
+                }
+                AccessAction::Contest(step) => {
                     Box::pin(contest::perform(&mut contest, &actor, step)).await;
                 }
                 action => Box::pin(tenant::perform(&mut tenant, &actor, action)).await,
@@ -143,29 +145,29 @@ async fn operate(mut actor: Actor, queue: &Queue) {
     }
 }
 
-async fn perform(actor: &mut Actor, action: Action) -> Result<(), Status> {
+async fn perform(actor: &mut Actor, action: AccessAction) -> Result<(), Status> {
     match action {
-        Action::SetUp => return Ok(()),
-        Action::Permit { .. }
-        | Action::SharedRole(_)
-        | Action::ChangePassword
-        | Action::Disable { .. }
-        | Action::ReplaceUser
-        | Action::ReplaceRole => return actor.root().change(actor.user, action).await,
-        Action::Login(offset) => return actor.log_in(offset).await,
+        AccessAction::SetUp => return Ok(()),
+        AccessAction::Permit { .. }
+        | AccessAction::SharedRole(_)
+        | AccessAction::ChangePassword
+        | AccessAction::Disable { .. }
+        | AccessAction::ReplaceUser
+        | AccessAction::ReplaceRole => return actor.root().change(actor.user, action).await,
+        AccessAction::Login(offset) => return actor.log_in(offset).await,
         _ => actor.ensure_token().await?,
     }
     match action {
-        Action::Lease { slot, call } => actor.use_lease(slot, call).await,
-        Action::MemberList { linearizable } => actor.list_members(linearizable).await,
-        Action::Admin(number) => actor.act_as_root(number).await,
-        Action::Watch { from, to, ms } => actor.watch(from, to, ms).await,
-        Action::Reconnect { ms } => actor.reconnect(ms).await,
-        Action::Lock { campaign, hold_ms, revoke_ms } => {
+        AccessAction::Lease { slot, call } => actor.use_lease(slot, call).await,
+        AccessAction::MemberList { linearizable } => actor.list_members(linearizable).await,
+        AccessAction::Admin(number) => actor.act_as_root(number).await,
+        AccessAction::Watch { from, to, ms } => actor.watch(from, to, ms).await,
+        AccessAction::Reconnect { ms } => actor.reconnect(ms).await,
+        AccessAction::Lock { campaign, hold_ms, revoke_ms } => {
             actor.take_turn(campaign, hold_ms, revoke_ms).await
         }
-        Action::Observe { ms } => actor.observe(ms).await,
-        Action::GiveUp { campaign, retries } => actor.give_up(campaign, retries).await,
+        AccessAction::Observe { ms } => actor.observe(ms).await,
+        AccessAction::GiveUp { campaign, retries } => actor.give_up(campaign, retries).await,
         _ => actor.use_keys(action).await,
     }
 }

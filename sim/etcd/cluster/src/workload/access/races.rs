@@ -11,7 +11,7 @@ use mettle_world::stream::Stream;
 use super::actor::Actor;
 use super::perform;
 use super::requests::key;
-use crate::generator::access::{Action, USERS};
+use crate::generator::access::{AccessAction, USERS};
 use crate::workload::race::{self, Race};
 
 /// Hosts without a certificate that no lane uses.
@@ -43,8 +43,10 @@ async fn run_one(mut user: Actor, planned: &PlannedFault) -> Option<()> {
     let prepare = async {
         user.avoid_faults();
         let mut root = user.root();
-        root.change(user.user, Action::SharedRole(false)).await.ok()?;
-        root.change(user.user, Action::Permit { slot, read: true, write: true }).await.ok()?;
+        root.change(user.user, AccessAction::SharedRole(false)).await.ok()?;
+        root.change(user.user, AccessAction::Permit { slot, read: true, write: true })
+            .await
+            .ok()?;
         user.forget_token();
         user.ensure_token().await.ok()
     };
@@ -59,16 +61,16 @@ async fn run_one(mut user: Actor, planned: &PlannedFault) -> Option<()> {
     Some(())
 }
 
-fn read(slot: u8, serializable: bool) -> Action {
-    Action::Range { from: slot, to: slot, serializable }
+fn read(slot: u8, serializable: bool) -> AccessAction {
+    AccessAction::Range { from: slot, to: slot, serializable }
 }
 
-fn deny(slot: u8) -> Action {
-    Action::Permit { slot, read: false, write: false }
+fn deny(slot: u8) -> AccessAction {
+    AccessAction::Permit { slot, read: false, write: false }
 }
 
 /// Performs the actions concurrently. Each records its own result.
-async fn perform_all(user: &Actor, actions: &[Action]) {
+async fn perform_all(user: &Actor, actions: &[AccessAction]) {
     join_all(actions.iter().map(|action| {
         let mut user = user.beside();
         async move { Box::pin(perform(&mut user, *action)).await }
@@ -77,7 +79,12 @@ async fn perform_all(user: &Actor, actions: &[Action]) {
 }
 
 /// Changes the policy, and then writes a key that the user must not see.
-async fn change_and_write(race: &Race<'_>, user: &Actor, slot: u8, change: Action) -> Option<()> {
+async fn change_and_write(
+    race: &Race<'_>,
+    user: &Actor,
+    slot: u8,
+    change: AccessAction,
+) -> Option<()> {
     let mut root = user.root();
     root.member = race.other;
     root.change(user.user, change).await.ok()?;
@@ -90,12 +97,17 @@ async fn revoke_access(race: &Race<'_>, user: &Actor, slot: u8, mut stream: Stre
     let held = [
         read(slot, true),
         read(slot, false),
-        Action::Put { slot, prev_kv: true },
-        Action::Watch { from: slot, to: slot, ms: 500 },
-        Action::Login(0),
+        AccessAction::Put { slot, prev_kv: true },
+        AccessAction::Watch { from: slot, to: slot, ms: 500 },
+        AccessAction::Login(0),
     ];
-    let changes =
-        [Action::ChangePassword, Action::ReplaceUser, Action::ReplaceRole, deny(slot), deny(slot)];
+    let changes = [
+        AccessAction::ChangePassword,
+        AccessAction::ReplaceUser,
+        AccessAction::ReplaceRole,
+        deny(slot),
+        deny(slot),
+    ];
     let count = if race.window.name == "after_password_check" { 2 } else { changes.len() };
     let change = changes[stream.below(count as u64) as usize];
     race.run(perform_all(user, &held), change_and_write(race, user, slot, change)).await;
@@ -108,8 +120,9 @@ async fn revoke_access(race: &Race<'_>, user: &Actor, slot: u8, mut stream: Stre
 /// Holds contenders and an observer, while one contender's lease is revoked and the others finish their turns.
 async fn end_turn(race: &Race<'_>, user: &Actor, mut stream: Stream) {
     let (campaign, gather_ms) = (stream.below(2) == 0, (race.gather_ns() / MILLISECOND) as u16);
-    let turn = |revoke_ms| Action::Lock { campaign, hold_ms: 0, revoke_ms };
-    let held = [turn(None), turn(Some(3 * gather_ms)), turn(None), Action::Observe { ms: 500 }];
+    let turn = |revoke_ms| AccessAction::Lock { campaign, hold_ms: 0, revoke_ms };
+    let held =
+        [turn(None), turn(Some(3 * gather_ms)), turn(None), AccessAction::Observe { ms: 500 }];
     race.run(perform_all(user, &held), user.client.pause(6 * race.gather_ns())).await;
 }
 

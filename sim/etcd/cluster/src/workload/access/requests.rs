@@ -17,7 +17,7 @@ use tonic::Status;
 use super::actor::Actor;
 use super::admin_calls::has_effect;
 use crate::client::{Client, Credentials, WatchSession};
-use crate::generator::access::{Action, LeaseCall};
+use crate::generator::access::{AccessAction, LeaseCall};
 use crate::generator::build;
 
 pub(super) fn key(slot: u8, name: &str) -> String {
@@ -42,7 +42,7 @@ pub(super) fn describe(request: &Request) -> String {
 }
 
 impl Actor {
-    pub(super) async fn use_keys(&mut self, action: Action) -> Result<(), Status> {
+    pub(super) async fn use_keys(&mut self, action: AccessAction) -> Result<(), Status> {
         let put = |slot, prev_kv| PutRequest { prev_kv, ..self.put(&key(slot, "k"), 0) };
         let delete = |slot, prev_kv| DeleteRangeRequest {
             key: key(slot, "k").into(),
@@ -52,16 +52,16 @@ impl Actor {
         let writes =
             |slot, reads| if reads { vec![Write(slot), Read(slot)] } else { vec![Write(slot)] };
         let (request, needs) = match action {
-            Action::Range { from, to, serializable } => {
+            AccessAction::Range { from, to, serializable } => {
                 (Request::Range(range(from, to, serializable)), (from..=to).map(Read).collect())
             }
-            Action::Put { slot, prev_kv } => {
+            AccessAction::Put { slot, prev_kv } => {
                 (Request::Put(put(slot, prev_kv)), writes(slot, prev_kv))
             }
-            Action::Delete { slot, prev_kv } => {
+            AccessAction::Delete { slot, prev_kv } => {
                 (Request::DeleteRange(delete(slot, prev_kv)), writes(slot, prev_kv))
             }
-            Action::Txn { compare, write, deletes, nested_read } => {
+            AccessAction::Txn { compare, write, deletes, nested_read } => {
                 let op = if deletes {
                     RequestOp::DeleteRange(delete(write, false))
                 } else {
@@ -80,7 +80,7 @@ impl Actor {
         let result = self.send(request).await;
         let policy_ns = self.policy_behind(&result);
         let since_ns = match &result {
-            _ if !matches!(action, Action::Range { serializable: true, .. }) => call_ns,
+            _ if !matches!(action, AccessAction::Range { serializable: true, .. }) => call_ns,
             _ if self.client.is_indirect() => 0,
             // A member that has keys from after `AuthEnable` also has a policy no older than its process.
             Ok(_) if policy_ns.is_none() => 0,
@@ -104,7 +104,7 @@ impl Actor {
             (self.member, seen_ns) = (member, self.now_ns());
             let reads = (0..LOCK_SLOT).map(|slot| {
                 let mut reader = self.beside();
-                let read = Action::Range { from: slot, to: slot, serializable: true };
+                let read = AccessAction::Range { from: slot, to: slot, serializable: true };
                 async move { reader.use_keys(read).await }
             });
             futures_util::future::join_all(reads).await;

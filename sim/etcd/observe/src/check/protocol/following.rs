@@ -41,7 +41,9 @@ impl FollowerChecks {
             }
             Event::Raft(RaftEvent::Acted(term)) => self.term = *term,
             Event::Probe("consensus follower commits first") => self.commits_first = true,
-            Event::Fact(Fact::Vouched { index }) if std::mem::take(&mut self.commits_first) => {
+            Event::Fact(Fact::CommitProven { index })
+                if std::mem::take(&mut self.commits_first) =>
+            {
                 cases.add(checks::EARLY_COMMIT, true);
                 return report_if(self.notified < (self.term, index), checks::EARLY_COMMIT, || {
                     format!(
@@ -75,7 +77,7 @@ mod tests {
         assert_eq!([4, 5].map(loses), [None, Some(checks::ENTRIES_KEPT)]);
         let (first, bound) = (
             Event::Probe("consensus follower commits first"),
-            Event::Fact(Fact::Vouched { index: 9 }),
+            Event::Fact(Fact::CommitProven { index: 9 }),
         );
         let commits = |term| {
             broken(&[Event::Raft(&notice), Event::Raft(&RaftEvent::Acted(term)), first, bound])

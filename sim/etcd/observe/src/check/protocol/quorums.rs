@@ -69,7 +69,7 @@ impl QuorumChecks {
                 );
             }
             Event::Fact(Fact::SteppedDown { .. }) => self.leadership = None,
-            Event::Fact(Fact::ChangesMembers { .. }) => self.voters.clear(),
+            Event::Fact(Fact::MembershipCommitted { .. }) => self.voters.clear(),
             Event::Fact(Fact::Applied { index, .. }) => self.applied = index,
             Event::Fact(Fact::Committed { index, term, .. }) => {
                 return self.commit(index, term, cases);

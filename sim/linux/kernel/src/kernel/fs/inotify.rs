@@ -10,7 +10,7 @@ use mettle_world::disk::{FileId, Name};
 use super::metadata::identity;
 use super::mount::Node;
 use super::path::Place;
-use crate::kernel::descriptor::{CREATION_FLAGS, Kind, ObjectId};
+use crate::kernel::descriptor::{CREATION_FLAGS, DescriptorKind, ObjectId};
 use crate::kernel::io::Buffers;
 use crate::kernel::poll::READABLE;
 use crate::kernel::process::ProcessId;
@@ -76,7 +76,7 @@ fn with_kind(node: Node, mask: u32) -> u32 {
 impl Kernel {
     fn inotify(&mut self, id: ObjectId) -> Outcome<&mut Inotify> {
         match &mut self.get(id)?.kind {
-            Kind::Inotify(inotify) => Ok(inotify),
+            DescriptorKind::Inotify(inotify) => Ok(inotify),
             _ => errno(libc::EINVAL),
         }
     }
@@ -187,7 +187,7 @@ impl Sys<'_> {
         if flags & !CREATION_FLAGS != 0 {
             return errno(libc::EINVAL);
         }
-        let fd = self.add(Kind::Inotify(Box::default()), libc::O_RDONLY | flags)?;
+        let fd = self.add(DescriptorKind::Inotify(Box::default()), libc::O_RDONLY | flags)?;
         let id = self.last_object;
         self.machine().files.inotifies.insert(id);
         Ok(fd)

@@ -15,7 +15,7 @@ use mettle_world::disk::{Mirror as _, PAGE};
 use super::file::LEN_MAX;
 use super::mirror::Mirror;
 use super::mount::{DISK, Node};
-use crate::kernel::descriptor::Kind;
+use crate::kernel::descriptor::DescriptorKind;
 use crate::kernel::guest::Contents;
 use crate::kernel::shared_memory::{Region, pages};
 use crate::kernel::{Failure, Outcome, Sys, errno, escape};
@@ -103,7 +103,7 @@ impl Sys<'_> {
         if !opened.can_read() || writes && !opened.can_write() {
             return errno(libc::EACCES);
         }
-        if matches!(self.get(opened.id)?.kind, Kind::Zero) {
+        if matches!(self.get(opened.id)?.kind, DescriptorKind::Zero) {
             return Ok((portable(call, self.guest.forward(call.without_mapped_file()))?, None));
         }
         if opened.kind != libc::S_IFREG {

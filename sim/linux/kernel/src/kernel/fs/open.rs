@@ -9,7 +9,7 @@ use mettle_world::disk::{Completion, FileId, Name, NewFile};
 use super::mount::Node;
 use super::outside::Outside;
 use super::path::{At, Place};
-use crate::kernel::descriptor::{Kind, ObjectId};
+use crate::kernel::descriptor::{DescriptorKind, ObjectId};
 use crate::kernel::guest::{Contents, Provided};
 use crate::kernel::process::ProcessId;
 use crate::kernel::{Kernel, Outcome, Sys, errno};
@@ -84,7 +84,7 @@ impl Kernel {
 
     pub(super) fn file(&mut self, id: ObjectId) -> Outcome<&mut File> {
         match &mut self.get(id)?.kind {
-            Kind::File(file) => Ok(file),
+            DescriptorKind::File(file) => Ok(file),
             _ => errno(libc::EINVAL),
         }
     }
@@ -98,10 +98,10 @@ impl Sys<'_> {
         let flags = object.flags;
         match &object.kind {
             _ if flags & O_PATH != 0 => errno(libc::EBADF),
-            &Kind::File(File { ref place, kind, offset, .. }) => {
+            &DescriptorKind::File(File { ref place, kind, offset, .. }) => {
                 Ok(Opened { id, place: place.clone(), kind, flags, offset })
             }
-            Kind::Pipe(_) => {
+            DescriptorKind::Pipe(_) => {
                 let kind = libc::S_IFIFO;
                 Ok(Opened { id, place: Place::Anonymous(kind), kind, flags, offset: 0 })
             }
@@ -208,11 +208,11 @@ impl Sys<'_> {
         let contents = match outside {
             _ if writes && kind != libc::S_IFCHR => return self.refuse_change(path),
             _ if flags & O_DIRECTORY != 0 && kind != libc::S_IFDIR => return errno(libc::ENOTDIR),
-            Outside::Null => return self.add(Kind::Null, flags),
-            Outside::Zero => return self.add(Kind::Zero, flags),
-            Outside::Random => return self.add(Kind::Random, flags),
+            Outside::Null => return self.add(DescriptorKind::Null, flags),
+            Outside::Zero => return self.add(DescriptorKind::Zero, flags),
+            Outside::Random => return self.add(DescriptorKind::Random, flags),
             Outside::Provided(Provided::Device(sink)) => {
-                return self.add(Kind::Output(sink), flags);
+                return self.add(DescriptorKind::Output(sink), flags);
             }
             // Programs open the parent of their data directory to sync it.
             _ if kind == libc::S_IFDIR || flags & O_PATH != 0 => Contents::default(),
@@ -291,6 +291,6 @@ impl Sys<'_> {
             }
         }
         let file = File { place, kind, copy, offset: 0, sync_error: None };
-        self.add(Kind::File(file), flags & !AT_OPEN_ONLY)
+        self.add(DescriptorKind::File(file), flags & !AT_OPEN_ONLY)
     }
 }

@@ -4,7 +4,7 @@ use mettle_world::disk::{FileId, Name};
 
 use super::mount::{DATA_DIR, DISK, ETC_DIR, Node, UPPER};
 use super::outside::Outside;
-use crate::kernel::descriptor::Kind;
+use crate::kernel::descriptor::DescriptorKind;
 use crate::kernel::guest::Provided;
 use crate::kernel::process::ProcessId;
 use crate::kernel::{Failure, Outcome, Sys, errno, escape};
@@ -90,20 +90,21 @@ impl Sys<'_> {
 
     pub(super) fn place_of(&mut self, fd: i32) -> Outcome<Place> {
         Ok(match self.kind(fd)? {
-            Kind::File(file) => file.place.clone(),
-            &mut Kind::Pipe(end) => {
+            DescriptorKind::File(file) => file.place.clone(),
+            &mut DescriptorKind::Pipe(end) => {
                 self.named_pipe(end).map_or(Place::Anonymous(libc::S_IFIFO), Place::Inside)
             }
-            Kind::Socket(_) => Place::Anonymous(libc::S_IFSOCK),
-            Kind::Output(_) | Kind::Null | Kind::Zero | Kind::Random => {
-                Place::Anonymous(libc::S_IFCHR)
-            }
-            Kind::Epoll(_)
-            | Kind::Counter(_)
-            | Kind::Timer(_)
-            | Kind::Signals(_)
-            | Kind::Inotify(_)
-            | Kind::Process(_) => Place::Anonymous(0),
+            DescriptorKind::Socket(_) => Place::Anonymous(libc::S_IFSOCK),
+            DescriptorKind::Output(_)
+            | DescriptorKind::Null
+            | DescriptorKind::Zero
+            | DescriptorKind::Random => Place::Anonymous(libc::S_IFCHR),
+            DescriptorKind::Epoll(_)
+            | DescriptorKind::Counter(_)
+            | DescriptorKind::Timer(_)
+            | DescriptorKind::Signals(_)
+            | DescriptorKind::Inotify(_)
+            | DescriptorKind::Process(_) => Place::Anonymous(0),
         })
     }
 

@@ -8,7 +8,7 @@ use mettle_world::disk::{Fallocate, PAGE};
 
 use super::file::LEN_MAX;
 use super::mount::{CAPACITY_BYTES, Node};
-use crate::kernel::descriptor::Kind;
+use crate::kernel::descriptor::DescriptorKind;
 use crate::kernel::guest::Sink;
 use crate::kernel::{Outcome, Sys, errno};
 use crate::outcome::Event;
@@ -38,7 +38,7 @@ impl Sys<'_> {
     pub(super) fn ftruncate(&mut self, fd: i32, len: i64) -> Outcome {
         let Ok(len) = u64::try_from(len) else { return errno(libc::EINVAL) };
         // To the libraries that write them, the assertions are a file.
-        if matches!(self.kind(fd)?, Kind::Output(Sink::Assertions)) {
+        if matches!(self.kind(fd)?, DescriptorKind::Output(Sink::Assertions)) {
             return Ok(0);
         }
         let opened = self.opened(fd)?;

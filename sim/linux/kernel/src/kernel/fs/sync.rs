@@ -7,7 +7,7 @@ use mettle_world::disk::Completion;
 use super::file::LEN_MAX;
 use super::mount::{DISK, Node};
 use super::path::Place;
-use crate::kernel::descriptor::{Kind, ObjectId};
+use crate::kernel::descriptor::{DescriptorKind, ObjectId};
 use crate::kernel::{Kernel, Outcome, Sys, errno};
 use crate::outcome::{Event, Notice};
 
@@ -47,7 +47,7 @@ impl Sys<'_> {
             let leader = self.process().leader;
             let Kernel { objects, processes, .. } = &mut **self;
             for object in objects.values_mut().filter(|it| processes[it.process].leader == leader) {
-                if let Kind::File(file) = &mut object.kind
+                if let DescriptorKind::File(file) = &mut object.kind
                     && file.place == Place::Inside(node)
                 {
                     file.sync_error = error.raw_os_error();

@@ -9,7 +9,7 @@ use mettle_world::host::Process;
 
 use super::address::Route;
 use super::socket::{Socket, State};
-use crate::kernel::descriptor::{Kind, Object, ObjectId};
+use crate::kernel::descriptor::{DescriptorKind, Object, ObjectId};
 use crate::kernel::poll::{READABLE, Readiness};
 use crate::kernel::{Kernel, Outcome, errno};
 
@@ -35,7 +35,8 @@ impl Kernel {
     }
 
     pub(super) fn advance_listener(&mut self, id: ObjectId) -> Outcome<Readiness> {
-        let Some(Object { kind: Kind::Socket(socket), waker, .. }) = self.objects.get_mut(&id)
+        let Some(Object { kind: DescriptorKind::Socket(socket), waker, .. }) =
+            self.objects.get_mut(&id)
         else {
             return errno(libc::EBADF);
         };

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use super::address::{host_of, read_address, write_address};
 use super::socket::{Socket, State};
 use super::unix::write_name;
-use crate::kernel::descriptor::{CREATION_FLAGS, Kind, ObjectId};
+use crate::kernel::descriptor::{CREATION_FLAGS, DescriptorKind, ObjectId};
 use crate::kernel::poll::{HUNG_UP, READABLE, Readiness};
 use crate::kernel::{Kernel, Outcome, Sys, errno, escape};
 use crate::raw::Arg;
@@ -72,7 +72,7 @@ impl Sys<'_> {
     }
 
     pub(super) fn add_socket(&mut self, socket: Socket, flags: i32) -> Outcome {
-        self.add(Kind::Socket(Box::new(socket)), libc::O_RDWR | flags & CREATION_FLAGS)
+        self.add(DescriptorKind::Socket(Box::new(socket)), libc::O_RDWR | flags & CREATION_FLAGS)
     }
 
     pub(super) fn bind(&mut self, fd: i32, address: [Arg; 2]) -> Outcome {

@@ -4,7 +4,7 @@ use mettle_world::host::Host;
 
 use super::socket::{Socket, State};
 use crate::kernel::Kernel;
-use crate::kernel::descriptor::Kind;
+use crate::kernel::descriptor::DescriptorKind;
 
 /// Returns `None` for a socket that has no address worth showing.
 fn describe(socket: &Socket) -> Option<String> {
@@ -36,7 +36,7 @@ impl Kernel {
     pub fn list_sockets(&self, host: Host) -> Vec<String> {
         let owner = self.running_on(host).map(|leader| self.processes[leader].socket_owner);
         let lines = self.objects.values().filter_map(|object| match &object.kind {
-            Kind::Socket(socket) if Some(socket.owner) == owner => describe(socket),
+            DescriptorKind::Socket(socket) if Some(socket.owner) == owner => describe(socket),
             _ => None,
         });
         lines.collect()

@@ -7,7 +7,7 @@ use mettle_world::host::Host;
 
 use super::address::{Route, as_v6, host_of};
 use super::socket::{Socket, State};
-use crate::kernel::descriptor::{Kind, ObjectId};
+use crate::kernel::descriptor::{DescriptorKind, ObjectId};
 use crate::kernel::{Kernel, Outcome, errno, now_ns};
 
 /// Linux's default range of ephemeral ports.
@@ -85,7 +85,7 @@ impl Kernel {
     ) -> impl Iterator<Item = (ObjectId, &Socket)> {
         let bound = self.ports.bound.range((host, port, 0)..=(host, port, ObjectId::MAX));
         bound.filter_map(move |(_, _, id)| match &self.objects.get(id)?.kind {
-            Kind::Socket(socket) if socket.kind == kind => Some((*id, &**socket)),
+            DescriptorKind::Socket(socket) if socket.kind == kind => Some((*id, &**socket)),
             _ => None,
         })
     }

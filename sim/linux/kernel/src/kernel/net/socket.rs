@@ -11,7 +11,7 @@ use super::address::{Route, wildcard};
 use super::catch_up::CatchUp;
 use super::inbox::Inbox;
 use super::unix::Unix;
-use crate::kernel::descriptor::{Kind, ObjectId};
+use crate::kernel::descriptor::{DescriptorKind, ObjectId};
 use crate::kernel::poll::{ENDED, ERROR, HUNG_UP, READABLE, WRITABLE};
 use crate::kernel::{Kernel, Outcome, Sys, errno, now_ns};
 
@@ -226,7 +226,7 @@ impl Socket {
 impl Kernel {
     pub(super) fn socket(&mut self, id: ObjectId) -> Outcome<&mut Socket> {
         match &mut self.get(id)?.kind {
-            Kind::Socket(socket) => Ok(socket),
+            DescriptorKind::Socket(socket) => Ok(socket),
             _ => errno(libc::ENOTSOCK),
         }
     }

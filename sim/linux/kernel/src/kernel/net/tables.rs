@@ -6,7 +6,7 @@ use super::address::{as_v6, wildcard};
 use super::interfaces::Interface;
 use super::socket::{Socket, State};
 use crate::kernel::Sys;
-use crate::kernel::descriptor::{Kind, ObjectId};
+use crate::kernel::descriptor::{DescriptorKind, ObjectId};
 
 /// Linux's numbers for the states of TCP.
 const ESTABLISHED: u8 = 1;
@@ -54,7 +54,7 @@ impl Sys<'_> {
     fn own_sockets(&self, family: i32) -> impl Iterator<Item = (ObjectId, &Socket)> {
         let owner = self.process().socket_owner;
         self.objects.iter().filter_map(move |(id, object)| match &object.kind {
-            Kind::Socket(socket) if socket.owner == owner && socket.family == family => {
+            DescriptorKind::Socket(socket) if socket.owner == owner && socket.family == family => {
                 Some((*id, &**socket))
             }
             _ => None,

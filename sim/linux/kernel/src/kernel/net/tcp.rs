@@ -9,7 +9,7 @@ use mettle_world::host::Host;
 use mettle_world::net::{EndId, Network, Read, Write};
 
 use super::socket::{Connection, Keepalive, Socket, State};
-use crate::kernel::descriptor::{Kind, Object, ObjectId};
+use crate::kernel::descriptor::{DescriptorKind, Object, ObjectId};
 use crate::kernel::io::Buffers;
 use crate::kernel::poll::{READABLE, Readiness, WRITABLE};
 use crate::kernel::process::ProcessId;
@@ -122,7 +122,7 @@ impl Kernel {
     /// Returns all unread bytes, if there are at most `most`, and a read after them would fail with EAGAIN.
     pub(in crate::kernel) fn peek_unread(&self, id: ObjectId, most: usize) -> Option<Bytes> {
         let object = self.objects.get(&id).filter(|it| !it.blocks())?;
-        let Kind::Socket(socket) = &object.kind else { return None };
+        let DescriptorKind::Socket(socket) = &object.kind else { return None };
         let State::Connected(Connection { capacity, .. }) = socket.state else { return None };
         let is_open = socket.error == 0 && !socket.is_read_shut;
         (is_open && socket.inbox.bytes() < capacity.min(most + 1)).then(|| socket.inbox.joined())
@@ -151,7 +151,8 @@ impl Kernel {
     }
 
     pub(super) fn advance_connection(&mut self, id: ObjectId) -> Outcome<Readiness> {
-        let Some(Object { kind: Kind::Socket(socket), waker, .. }) = self.objects.get_mut(&id)
+        let Some(Object { kind: DescriptorKind::Socket(socket), waker, .. }) =
+            self.objects.get_mut(&id)
         else {
             return errno(libc::EBADF);
         };
@@ -196,7 +197,7 @@ impl Kernel {
         let segment = config.segment.min(config.window);
         let Some(object) = self.objects.get_mut(&id) else { return errno(libc::EBADF) };
         let blocks = object.blocks() && flags & libc::MSG_DONTWAIT == 0;
-        let Object { kind: Kind::Socket(socket), waker, ready, .. } = object else {
+        let Object { kind: DescriptorKind::Socket(socket), waker, ready, .. } = object else {
             return errno(libc::ENOTSOCK);
         };
         let connection = match &mut socket.state {
@@ -242,7 +243,8 @@ impl Kernel {
     }
 
     pub(super) fn send_fin(&mut self, id: ObjectId) -> Outcome<()> {
-        let Some(Object { kind: Kind::Socket(socket), .. }) = self.objects.get(&id) else {
+        let Some(Object { kind: DescriptorKind::Socket(socket), .. }) = self.objects.get(&id)
+        else {
             return errno(libc::EBADF);
         };
         let State::Connected(Connection { end, .. }) = socket.state else {

@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::address::write_encoded;
 use super::socket::{Socket, State};
-use crate::kernel::descriptor::{CREATION_FLAGS, Kind, ObjectId};
+use crate::kernel::descriptor::{CREATION_FLAGS, DescriptorKind, ObjectId};
 use crate::kernel::fs::Node;
 use crate::kernel::io::{Buffers, Direction};
 use crate::kernel::poll::{READABLE, WRITABLE};
@@ -200,7 +200,7 @@ impl Sys<'_> {
         socket.unix.peer =
             Identity { name: self.socket(client)?.unix.own.name.clone(), ..socket.unix.own };
         socket.unix.own = self.socket(listener)?.unix.own.clone();
-        let end = self.hold(Kind::Socket(Box::new(socket)), process, libc::O_RDWR);
+        let end = self.hold(DescriptorKind::Socket(Box::new(socket)), process, libc::O_RDWR);
         if let State::Accepting { waiting, .. } = &mut self.socket(listener)?.state {
             waiting.push_back(end);
         }

@@ -11,7 +11,9 @@ use crate::backend::{output, panic};
 use crate::command::Server;
 use crate::outcome::Exit;
 use crate::raw;
-use crate::raw::message::Kind::{Caught, LongReply, Panicked, Request, Returned, Stack, Started};
+use crate::raw::message::MessageKind::{
+    Caught, LongReply, Panicked, Request, Returned, Stack, Started,
+};
 
 /// Maximum size of a message, in MiB.
 const MESSAGE_MIB: usize = 64;

@@ -13,7 +13,7 @@ use tonic::Code::{FailedPrecondition, InvalidArgument, NotFound};
 use tonic::{Code, Status};
 
 use super::prelude::*;
-use crate::action::admin_calls::{Caller, Kind, Target};
+use crate::action::admin_calls::{CallTarget, Caller, Kind};
 
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
@@ -26,7 +26,7 @@ const FINAL: [Code; 3] = [NotFound, FailedPrecondition, InvalidArgument];
 pub(crate) async fn invalid_member_changes(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let requester = Requester::begin(test, client).await?;
     Box::pin(requester.stays_connected(test)).await;
-    requester.call_all(&Target::all(test.run, &requester.before)).await;
+    requester.call_all(&CallTarget::all(test.run, &requester.before)).await;
     requester.absent_learner(test).await?;
     requester.end().await;
     test.recover(client, vec![requester.at]).await
@@ -124,7 +124,7 @@ impl<'a> Requester<'a> {
         self.run.verify(checks::MEMBER_RESPONSES, listed == expected, reason);
     }
 
-    async fn call_all(&self, targets: &[Target]) {
+    async fn call_all(&self, targets: &[CallTarget]) {
         Caller { run: self.run, client: self.client, is_calm: true }.require_all(targets).await;
     }
 
@@ -140,7 +140,7 @@ impl<'a> Requester<'a> {
                 let response = client.member_add(at, &self.unused_url(1), true, TIMEOUT_NS).await;
                 self.refuses("add a learner beyond the limit", FailedPrecondition, response);
             }
-            self.call_all(&[Target::absent(Kind::Unstarted, id, self.unused_url(0))]).await;
+            self.call_all(&[CallTarget::absent(Kind::Unstarted, id, self.unused_url(0))]).await;
             let url = self.unused_url(2);
             if let Ok(updated) = client.member_update(at, id, &url, TIMEOUT_NS).await {
                 let moved =
@@ -152,7 +152,7 @@ impl<'a> Requester<'a> {
             // Restart while the change is in the WAL but probably not yet in the state file.
             test.restart(at);
             self.remove_added().await?;
-            self.call_all(&[Target::absent(Kind::Removed, id, self.unused_url(2))]).await;
+            self.call_all(&[CallTarget::absent(Kind::Removed, id, self.unused_url(2))]).await;
         }
         self.remove_added().await
     }

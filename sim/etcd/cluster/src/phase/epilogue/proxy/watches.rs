@@ -13,7 +13,7 @@ use tonic::Streaming;
 
 use crate::phase::epilogue::keys::{self, Keys, contains, covers, revision_of};
 use crate::phase::epilogue::line::Line;
-use crate::phase::epilogue::rig::{Checked, Failure, Rig, ensure};
+use crate::phase::epilogue::rig::{Checked, Rig, RigFailure, ensure};
 use crate::show::{Show as _, list};
 
 pub(super) struct WatchStream<'r> {
@@ -199,8 +199,8 @@ impl<'r> WatchStream<'r> {
         format!("the stream has the watchers {}", list(watchers))
     }
 
-    fn add_watchers(&self, failure: Failure) -> Failure {
-        Failure { reason: format!("{}; {}", failure.reason, self.watchers()), ..failure }
+    fn add_watchers(&self, failure: RigFailure) -> RigFailure {
+        RigFailure { reason: format!("{}; {}", failure.reason, self.watchers()), ..failure }
     }
 
     /// Checks the next response. Returns it if it is the response to a request.

@@ -17,7 +17,7 @@ use tonic::Status;
 
 use super::actor::Actor;
 use crate::client::accounts::{ROOT, is_denial, is_stale_token};
-use crate::generator::access::Action;
+use crate::generator::access::AccessAction;
 use crate::generator::access::tenant::ROOT_ROLE;
 use policy::Policy;
 
@@ -33,7 +33,7 @@ pub(super) struct Tenant {
     is_lost: bool,
 }
 
-pub(super) async fn perform(slot: &mut Option<Tenant>, actor: &Actor, action: Action) {
+pub(super) async fn perform(slot: &mut Option<Tenant>, actor: &Actor, action: AccessAction) {
     let (mut actor, began_ns) = (actor.beside(), actor.now_ns());
     if !actor.is_enforced_since(began_ns) || !actor.root().client.has_identity() {
         return;
@@ -52,11 +52,11 @@ pub(super) async fn perform(slot: &mut Option<Tenant>, actor: &Actor, action: Ac
         new
     };
     let _failed_call = match action {
-        Action::Edit { edit, role, then, reuses_range } => {
+        AccessAction::Edit { edit, role, then, reuses_range } => {
             Box::pin(tenant.edit(edit, role, then, reuses_range)).await
         }
-        Action::InvalidEdit(number) => Box::pin(tenant.invalid_edit(number)).await,
-        Action::Query(query) => Box::pin(tenant.query(query)).await,
+        AccessAction::InvalidEdit(number) => Box::pin(tenant.invalid_edit(number)).await,
+        AccessAction::Query(query) => Box::pin(tenant.query(query)).await,
         other => unreachable!("{other:?} is not an operation of the tenant"),
     };
     if tenant.is_lost {
