@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use mettle_scenarios::Plan;
-use mettle_scenarios::probes;
 
 use crate::cargo::{output, target};
 use crate::releases::{RELEASES, WITHOUT_AUTH, export};
@@ -16,7 +15,7 @@ use crate::tools::succeeds;
 pub(crate) fn check(root: &Path) -> bool {
     let Some(listing) = output(root, &["sim", "list", "--probes"]) else { return false };
     let listing = String::from_utf8_lossy(&listing);
-    let probes: Vec<&str> = listing.lines().map(str::trim).map(probes::id).collect();
+    let probes: Vec<&str> = listing.lines().map(str::trim).collect();
     let (mut failures, mut passed) = (0, BTreeSet::new());
     for commit in RELEASES.iter().chain([&WITHOUT_AUTH]) {
         let directory = target(root).join("released-plans").join(commit);

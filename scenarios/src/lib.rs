@@ -17,7 +17,6 @@ pub mod needs;
 pub mod number;
 pub mod plan;
 pub mod planted;
-pub mod probes;
 pub mod scenario;
 pub mod seeds;
 pub mod settings;
@@ -28,6 +27,7 @@ pub mod time;
 
 mod error;
 mod loader;
+mod probes;
 mod reader;
 mod retired;
 mod template;

@@ -275,7 +275,7 @@ impl Plan {
         let place = text.match_indices(&written).find(after_key);
         let span = place.map_or(0..0, |(at, written)| at..at + written.len());
         Err(Diagnostic::at(file, text, span, format!("unknown probe `{probe}`"))
-            .allowed(probe, &crate::probes::names(probes))
+            .allowed(probe, probes)
             .remedy("use one of the allowed values, or run the plan with the build that wrote it")
             .into())
     }
@@ -354,14 +354,6 @@ impl PlannedFault {
     pub fn steps(&self) -> Option<Vec<crate::kinds::Step>> {
         let Fault::Named(action) = &self.fault else { return None };
         action.steps.clone()
-    }
-
-    /// Returns a copy for display, which has the [names](crate::probes) of its probes instead of their ids.
-    #[must_use]
-    pub fn with_probe_names(&self) -> PlannedFault {
-        let mut shown = self.clone();
-        shown.rename_probes(crate::probes::name);
-        shown
     }
 
     fn rename_probes(&mut self, rename: impl Fn(&str) -> &str) {

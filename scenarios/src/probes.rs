@@ -1,9 +1,6 @@
-//! The names of the server's probes.
-//!
-//! A probe's *id* never changes: plans, JSON and the server's hook use it. Text and pages show its *name*, which is the
-//! id unless the probe was renamed. Scenarios and plans may use either.
+//! The former names of the server's probes, which stored plans and shrunk scenarios contain.
 
-/// The id and the name of each renamed probe.
+/// The former and the current name of each renamed probe.
 #[rustfmt::skip]
 const RENAMED: &[(&str, &str)] = &[
     ("append left out, storage is behind", "append dropped, storage is behind"),
@@ -64,42 +61,16 @@ const RENAMED: &[(&str, &str)] = &[
     ("write refused for want of space", "write refused, no space"),
 ];
 
-/// Returns the name of the probe with this id.
-pub fn name(id: &str) -> &str {
-    RENAMED.iter().find(|it| it.0 == id).map_or(id, |it| it.1)
-}
-
-/// Returns the sorted names of the probes with these ids.
-pub fn names<'a>(ids: &[&'a str]) -> Vec<&'a str> {
-    let mut names: Vec<&str> = ids.iter().copied().map(name).collect();
-    names.sort_unstable();
-    names
-}
-
-/// Returns the id of the probe with this name.
-pub fn id(name: &str) -> &str {
-    RENAMED.iter().find(|it| it.1 == name).map_or(name, |it| it.0)
-}
-
-/// Like [`id`], for a system with the `known` ids. A user's system may have a probe of its own with that name.
+/// Returns the current name of a probe. A user's system may have a probe of its own with a former name.
 pub(crate) fn resolve<'a>(name: &'a str, known: &[&str]) -> &'a str {
-    [name, id(name)].into_iter().find(|it| known.contains(it)).unwrap_or(name)
+    let current = RENAMED.iter().find(|it| it.0 == name && known.contains(&it.1));
+    current.filter(|_| !known.contains(&name)).map_or(name, |it| it.1)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
-    /// The server does not depend on this crate.
     #[test]
-    fn the_servers_copy_is_current() {
-        let rows: Vec<String> = RENAMED.iter().map(|row| format!("    {row:?},\n")).collect();
-        let table = format!("// Generated from scenarios/src/probes.rs.\n[\n{}]\n", rows.concat());
-        expect_test::expect_file!["../../server/core/src/probe/renamed.txt"].assert_eq(&table);
-    }
-
-    #[test]
-    fn a_scenario_may_use_the_name_or_the_id() {
+    fn a_scenario_may_have_a_former_name() {
         let parse = |probe: &str, known: &str| {
             let text = format!(
                 "title = 't'\nwhy = 'w'\n[cluster]\n[[fault]]\nkind = 'crash_at'\nprobe = '{probe}'\n\
@@ -107,18 +78,18 @@ mod tests {
             );
             crate::parse("x", "x", &text, &[known]).map(|it| it.faults)
         };
-        let (id, name) = ("log cut", "log truncated");
-        assert_eq!(parse(name, id).unwrap(), parse(id, id).unwrap());
-        assert_eq!(parse(name, name).unwrap()[0].fault.probe(), Some(name));
-        let error = parse("log truncatd", id).unwrap_err().to_string();
+        let (former, name) = ("log cut", "log truncated");
+        assert_eq!(parse(former, name).unwrap(), parse(name, name).unwrap());
+        assert_eq!(parse(former, former).unwrap()[0].fault.probe(), Some(former));
+        let error = parse("log truncatd", name).unwrap_err().to_string();
         assert!(error.contains("did you mean `log truncated`?"), "{error}");
     }
 
     #[test]
-    fn a_plan_may_use_the_name_or_the_id() {
+    fn a_plan_may_have_a_former_name() {
         let parse = |probe| {
             let text = include_str!("tests/kept.json").replace("wal synced", probe);
-            crate::Plan::parse("x", &text, &["log cut", "wal batch written"]).unwrap()
+            crate::Plan::parse("x", &text, &["log truncated", "wal batch written"]).unwrap()
         };
         assert_eq!(parse("log truncated"), parse("log cut"));
     }

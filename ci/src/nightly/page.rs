@@ -4,7 +4,6 @@ use std::fmt::Write as _;
 
 use mettle_checker::display::xml as escaped;
 use mettle_reports::sweep::page::{self, list};
-use mettle_scenarios::probes;
 
 use super::record::{NightlyRun, Outcome, Part};
 use crate::mutants::Score;
@@ -103,11 +102,10 @@ fn parts(nightly: &NightlyRun) -> String {
 
 fn unreached(nightly: &NightlyRun) -> String {
     let unreached = &nightly.unreached;
-    let probes = unreached.probes.iter().map(|id| probes::name(id).to_owned()).collect();
     let lists = [
         ("Faults without any effect", &unreached.faults_without_effect),
         ("Faults that never fired", &unreached.faults),
-        ("Probes never reached", &probes),
+        ("Probes never reached", &unreached.probes),
         ("Limits never reached", &unreached.limits),
         ("gRPC methods never called", &unreached.methods),
         ("History checks never exercised", &unreached.guarantees),

@@ -9,7 +9,7 @@ use mettle_page::scene::{Scene, Stage};
 use mettle_page::{Fault, Finding, Meanwhile, Page};
 use mettle_scenarios::checks::id;
 use mettle_scenarios::directed::DirectedTest;
-use mettle_scenarios::{Plan, fault as table, probes};
+use mettle_scenarios::{Plan, fault as table};
 use serde::Serialize;
 
 use super::messages::{Messages, near};
@@ -27,7 +27,7 @@ use crate::verdict::{self, NOT_CHECKED, TimelineEvent, Verdict};
 struct RunData<'a> {
     #[serde(flatten)]
     timeline: &'a Timeline,
-    probes: BTreeMap<&'a str, u64>,
+    probes: &'a BTreeMap<String, u64>,
     /// The events that led to each check's first finding, by check name.
     courses: BTreeMap<&'a str, Vec<TimelineEvent>>,
     /// The id of each failed check, by its long name.
@@ -109,7 +109,7 @@ fn run<'a>(
     let omissions = verdict.notes.iter().filter(|note| note.checker == NOT_CHECKED);
     RunData {
         timeline,
-        probes: verdict.probes.iter().map(|(id, hits)| (probes::name(id), *hits)).collect(),
+        probes: &verdict.probes,
         courses: courses(verdict, timeline, history),
         ids: verdict.findings.iter().map(|it| (&*it.checker, id(&it.checker))).collect(),
         checked: if verdict.findings.is_empty() {

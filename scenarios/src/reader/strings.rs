@@ -26,7 +26,7 @@ impl<'s> Section<'s> {
         Ok(found.value.to_owned())
     }
 
-    /// Returns a probe's id, or rejects a probe that the server does not define. A retired probe gets a warning instead.
+    /// Returns a probe's current name, or rejects a probe that the server does not define. A retired probe gets a warning instead.
     pub(crate) fn known_probe(&self, found: &Located<&str>) -> Result<String, LoadError> {
         let id = probes::resolve(found.value, self.source.probes);
         if self.source.probes.contains(&id) || crate::executable_probes::is_probe(id) {
@@ -36,7 +36,7 @@ impl<'s> Section<'s> {
             self.warn(self.source.complain(found.span.clone(), warning));
             return Ok(id.to_owned());
         }
-        Err(self.unknown_word("probe", found, &probes::names(self.source.probes)))
+        Err(self.unknown_word("probe", found, self.source.probes))
     }
 
     /// Reads the name of a probe that the server defines.

@@ -18,7 +18,7 @@ const ACTIONS: [&str; 4] = ["add_member", "remove_member", "replace_member", "re
 
 /// The stages of a change. Only the member that it concerns reaches these probes.
 const STAGES: [&str; 3] = [
-    "consensus newcomer finds itself in the log",
+    "consensus new member adopts its first membership",
     "consensus own role about to change",
     "consensus own role changed",
 ];

@@ -26,15 +26,12 @@ fn every_listed_probe_name_is_used() {
     }
     let texts = texts.replace("window!(", "probe!(").replace(" window(", "probe!(");
     let sites = texts.split("probe!(\"").skip(1).filter_map(|rest| rest.split_once('"'));
-    let used: Vec<&str> = sites.map(|(name, _)| id(name)).collect();
+    let used: Vec<&str> = sites.map(|(name, _)| name).collect();
     for name in NAMES {
         assert!(used.contains(name), "no probe! uses the name {name}");
     }
-    for (known, name) in RENAMED {
-        assert!(is_known(known) && !is_known(name) && id(name) == *known, "{name}");
-    }
     assert!(contains("abc", "bc") && contains("abc", "") && !contains("abc", "ca"));
-    assert!(NAMES.is_sorted() && is_known("log cut") && !is_known("log cutt"));
+    assert!(NAMES.is_sorted() && is_known("log truncated") && !is_known("log cutt"));
 }
 
 /// The environment variable that names the probe which a test process is to report.

@@ -18,7 +18,6 @@ use mettle_platform::hook::{self, Fact, Hook, MemberStatus, RaftEvent, StatePart
 use mettle_scenarios::fault::{MemberState, Trigger};
 use mettle_scenarios::kinds::window;
 use mettle_scenarios::planted::Plant;
-use mettle_scenarios::probes;
 use mettle_world::environment::Environment;
 use mettle_world::member::Member;
 use mettle_world::sabotaged;
@@ -286,9 +285,7 @@ impl Hook for Observer {
             return self.reach_window(name);
         }
         let Some(member) = self.current_member() else { return self.spare_probe(name) };
-        // Probes are frequent, so look up the name only if it is printed.
-        let shown = std::fmt::from_fn(|f| f.write_str(probes::name(name)));
-        self.trace(member, Topic::Probe, format_args!("{shown}"));
+        self.trace(member, Topic::Probe, format_args!("{name}"));
         let is_only_counted = (self.0.is_only_counted)(name);
         if !is_only_counted {
             self.check(member, Event::Probe(name));

@@ -4,7 +4,6 @@ use std::io::{IsTerminal as _, stdout};
 
 use mettle_checker::display::fitted;
 use mettle_scenarios::planted::Bug;
-use mettle_scenarios::probes;
 use mettle_scenarios::time::SECOND;
 use mettle_server::probe::NAMES;
 
@@ -17,13 +16,7 @@ use crate::error::HarnessError;
 /// Prints one line per scenario. Invalid files are reported at the end.
 pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError> {
     if args.probes {
-        let mut names = probes::names(NAMES);
-        // Scripts may look for a former name, and expect each line to be one valid name.
-        if !stdout().is_terminal() {
-            names.extend(NAMES.iter().copied().filter(|&id| probes::name(id) != id));
-            names.sort_unstable();
-        }
-        console.text(&names.join("\n"));
+        console.text(&NAMES.join("\n"));
         return Ok(0);
     }
     let files = catalog().all()?;

@@ -28,11 +28,7 @@ const WITHOUT_A_RUN: &[Line] = &[
         code: 0,
         expected: &[Stdout("One member, no faults"), Stdout("[catches R2")],
     },
-    Line {
-        words: "list --probes",
-        code: 0,
-        expected: &[Stdout("\nlog cut\n"), Stdout("\nlog truncated\n")],
-    },
+    Line { words: "list --probes", code: 0, expected: &[Stdout("\nlog truncated\n")] },
     Line {
         words: "new faults/mine",
         code: 0,

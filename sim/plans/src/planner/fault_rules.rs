@@ -104,7 +104,7 @@ fn with_witnesses(mut drawn: Vec<FaultRule>) -> (Vec<FaultRule>, Vec<FaultRule>,
 mod tests {
     use super::*;
 
-    const NAMES: &[&str] = &["log cut"];
+    const NAMES: &[&str] = &["log truncated"];
 
     #[test]
     fn a_drawn_rule_is_possible_or_dropped() {

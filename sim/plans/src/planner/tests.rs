@@ -6,7 +6,7 @@ use mettle_scenarios::time::MILLISECOND;
 
 use super::*;
 
-const PROBES: &[&str] = &["log cut"];
+const PROBES: &[&str] = &["log truncated"];
 const SWARMS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/swarm");
 
 fn plans(path: &Path, seeds: u64) -> Vec<Plan> {

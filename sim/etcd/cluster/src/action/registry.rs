@@ -107,7 +107,7 @@ mod tests {
     fn every_action_that_this_build_can_run_has_one_handler() {
         for (_, kind) in fault::all().filter(|(_, it)| cfg!(madsim) || it.only_simulated.is_none())
         {
-            let probe = if kind.word == "crash_at" { "probe = 'log cut'" } else { "" };
+            let probe = if kind.word == "crash_at" { "probe = 'log truncated'" } else { "" };
             let plan =
                 test_plan(&format!("members = 5\n[[fault]]\nkind = '{}'\n{probe}", kind.word));
             let action = &plan.faults[0].fault;

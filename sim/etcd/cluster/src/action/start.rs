@@ -8,7 +8,6 @@ use mettle_scenarios::fault::Trigger;
 #[cfg(madsim)]
 use mettle_scenarios::fault::{Fault, Group, Target};
 use mettle_scenarios::plan::PlannedFault;
-use mettle_scenarios::probes;
 use mettle_world::member::Member;
 use tokio::sync::oneshot;
 
@@ -26,7 +25,6 @@ impl Scheduler for RunContext {
             return Some(PlannedFault { at_ns, ..planned });
         }
         let awaited = match planned.trigger() {
-            Some(Trigger::Probe(id)) => format!("`{}`", Trigger::Probe(probes::name(id).into())),
             Some(trigger) => format!("`{trigger}`"),
             None => "the previous step".to_owned(),
         };

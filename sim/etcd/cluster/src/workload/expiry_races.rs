@@ -34,7 +34,7 @@ async fn race_all(run: RunContext) {
     }
     let scanned_ns = AtomicU64::new(0);
     let observe = async {
-        let expiry = RunEvent::Trigger(Trigger::Probe("lease ran out".into()));
+        let expiry = RunEvent::Trigger(Trigger::Probe("lease expired".into()));
         while run.observer.wait_for(expiry.clone()).await.is_ok() {
             scanned_ns.store(run.now_ns(), Relaxed);
         }

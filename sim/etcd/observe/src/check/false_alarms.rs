@@ -4,7 +4,6 @@
 
 use mettle_excuses::table;
 use mettle_scenarios::checks;
-use mettle_scenarios::probes;
 
 use crate::check::{Check, Context, Event, register};
 use crate::model::Impairment::{
@@ -16,9 +15,9 @@ use crate::violation::{MaybeViolation, report_if};
 pub(super) const ALARMS: [&str; 5] = [
     "peer stream silent",
     "command damaged between members",
-    "message of an earlier life refused",
+    "message of an earlier incarnation refused",
     "peer with another disk refused",
-    "peer asks to be taken in anew",
+    "peer asks to rejoin",
 ];
 
 /// For how many election timeouts after a fault a peer may still notice it.
@@ -47,7 +46,7 @@ impl Check for FalseAlarms {
         // Each probe before the first fault exercises this check.
         let is_alarm = ALARMS.contains(&probe);
         at.cases.add(checks::NO_FALSE_ALARM, is_alarm || !at.model.is_any_impaired(&[Targeted], 0));
-        let probe = is_alarm.then(|| probes::name(probe))?;
+        let probe = is_alarm.then_some(probe)?;
         report_if(!is_excused(probe, at), checks::NO_FALSE_ALARM, || {
             self.is_over = true;
             format!(

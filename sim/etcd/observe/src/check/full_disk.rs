@@ -20,7 +20,7 @@ register!(FullDisk, Run, rank = 330);
 
 impl Check for FullDisk {
     fn on(&mut self, event: Event<'_>, at: &mut Context<'_>) -> MaybeViolation {
-        let Event::Probe(probe @ ("disk full, ballast given up" | HAS_SPACE)) = event else {
+        let Event::Probe(probe @ ("disk full, ballast released" | HAS_SPACE)) = event else {
             return None;
         };
         at.cases.add(checks::FULL_DISK, true);

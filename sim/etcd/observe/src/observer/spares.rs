@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use madsim::task::NodeId;
 use mettle_platform::hook::{Fact, MemberStatus, RaftEvent, StorageEvent, TracedMessage};
-use mettle_scenarios::probes;
 use mettle_world::member::Member;
 use mettle_world::trace::Topic;
 
@@ -214,8 +213,7 @@ impl Observer {
 
     pub(super) fn spare_probe(&self, name: &'static str) {
         if let Some(member) = self.spare_on(madsim::plugin::node()) {
-            let shown = std::fmt::from_fn(|f| f.write_str(probes::name(name)));
-            self.trace(member, Topic::Probe, format_args!("{shown}"));
+            self.trace(member, Topic::Probe, format_args!("{name}"));
             *self.state().probes.entry(name).or_default() += 1;
         }
         if let Some(member) = self.current_spare() {

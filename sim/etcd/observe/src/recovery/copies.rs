@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use mettle_platform::hook::StorageEvent;
 use mettle_scenarios::checks::{self, Cases};
-use mettle_scenarios::probes;
 use mettle_world::disk::{FileClass, Keep, PowerLoss};
 use mettle_world::environment::Environment;
 use mettle_world::member::Member;
@@ -23,10 +22,10 @@ use crate::wal::STATE_FILE;
 
 /// The probes between the steps of work on the WAL, or on the state file's name.
 pub const PROBES: [&str; 12] = [
-    "damaged segment left behind",
-    "disk full, ballast given up",
+    "scrub found a damaged wal segment",
+    "disk full, ballast released",
     "disk has space again",
-    "log cut for a downgrade",
+    "log truncated for a downgrade",
     "snapshot in place",
     "snapshot written, not yet in place",
     "state defragmented",
@@ -169,7 +168,6 @@ impl Copies {
         let (disk, cases) = (Arc::new(MemoryDisk::new(files)), &mut self.cases);
         let restart = Restart { disk, recovery, owner: *owner, log, state, cases };
         self.violation = restart.check(extent).err().map(|(check, reason)| {
-            let name = probes::name(name);
             (check, format!("after a power loss at this moment ({name}), {member} {reason}"))
         });
     }

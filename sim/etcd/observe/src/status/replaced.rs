@@ -4,8 +4,7 @@
 //! have damaged the new files.
 
 /// Probes that show that a starting member discarded its old state. Defragmentation only copies it, so is not listed.
-pub const NEW_STATE: [&str; 2] =
-    ["member takes the state of another", "state made anew from the log"];
+pub const NEW_STATE: [&str; 2] = ["member installs a peer's state", "state rebuilt from the log"];
 
 /// Whether a member has replaced its WAL and its state file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

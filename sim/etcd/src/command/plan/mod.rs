@@ -96,7 +96,6 @@ fn moment(ns: u64) -> String {
 
 /// Formats a fault as `slow_disk of leader for 5s, after leader_elected, delay 2s: factor 20`.
 fn what(planned: &PlannedFault, follows: Option<&PlannedFault>) -> String {
-    let planned = &planned.with_probe_names();
     let PlannedFault { fault, target, duration_ns, .. } = planned;
     let mut line = format!("{} of {target}", fault.word());
     if *duration_ns > 0 {

@@ -7,7 +7,6 @@ use mettle_checker::history::REFUSALS;
 use mettle_reports::sweep::page::list;
 use mettle_scenarios::checks;
 use mettle_scenarios::fault::MemberState;
-use mettle_scenarios::probes;
 use mettle_server::api::{method_probes, refusal_probes};
 use mettle_server::probe::{NAMES, covering_test, reason_for_gap};
 use serde::Serialize;
@@ -133,14 +132,14 @@ impl Unreached {
     pub(super) fn missing_probes(&self, runs: u64) -> Vec<String> {
         let is_gap = |id: &&String| NAMES.contains(&id.as_str()) && reason_for_gap(id).is_none();
         let gaps = self.probes.iter().filter(is_gap).filter(|_| runs >= PROBES_DEMANDED_FROM);
-        gaps.map(|id| format!("the probe \"{}\"", probes::name(id))).collect()
+        gaps.map(|id| format!("the probe \"{id}\"")).collect()
     }
 
     /// Renders the refusals and limits as a section of the sweep's page.
     pub(super) fn section(&self) -> String {
         let explained = |id: &String| {
             let (reason, test) = (reason_for_gap(id)?, covering_test(id)?);
-            Some(format!("{}: {reason} (covered by {test})", probes::name(id)))
+            Some(format!("{id}: {reason} (covered by {test})"))
         };
         let excused: Vec<String> = self.probes.iter().filter_map(explained).collect();
         format!(
@@ -156,10 +155,7 @@ impl Unreached {
     pub(super) fn lines(&self, runs: u64) -> Vec<String> {
         let mut probes = self.probes.clone();
         probes.retain(|name| !self.refusals.contains(name));
-        let mut tested: Vec<_> = probes.extract_if(.., |id| covering_test(id).is_some()).collect();
-        for probe in probes.iter_mut().chain(&mut tested) {
-            *probe = String::from(probes::name(probe));
-        }
+        let tested: Vec<_> = probes.extract_if(.., |id| covering_test(id).is_some()).collect();
         let all = [
             ("guarantees without a case", &self.guarantees),
             ("run-time checks without a case", &self.rules),
@@ -275,7 +271,7 @@ mod tests {
     fn a_probe_that_a_long_search_misses_needs_a_reason() {
         let none = counts(&[]);
         let mut probes: BTreeMap<_, _> = NAMES.iter().map(|id| ((*id).to_owned(), 1)).collect();
-        for id in ["log cut", "wal segment missing", "snapshot overtaken by the log"] {
+        for id in ["log truncated", "wal segment missing", "snapshot overtaken by the log"] {
             probes.remove(id);
         }
         let unreached = Unreached::of(&probes, &none, &none);

@@ -196,8 +196,7 @@ impl Target for Executable {
         }
         let planned = probes::translate(planned.clone());
         if let Some(probe) = probes::needed(&planned).find(|it| !processes::has_probe(it)) {
-            let name = mettle_scenarios::probes::name(probe);
-            return Err(format!("the executable has no probe `{name}`"));
+            return Err(format!("the executable has no probe `{probe}`"));
         }
         Ok(planned)
     }

@@ -72,7 +72,7 @@ fn faults(text: &mut String, plan: &Plan, duration_ns: u64) {
             plan.faults.iter().find(|planned| follows(planned) == Some(before.id))
         });
         for planned in steps.take(plan.faults.len()) {
-            let mut keys = fault(&planned.with_probe_names(), duration_ns);
+            let mut keys = fault(planned, duration_ns);
             // The repeats of a fault share its name, but a scenario may use each name only once.
             if let Some(name) = planned.name.as_ref().filter(|name| names.insert(*name)) {
                 keys.push(key("name", json(name)));

@@ -114,7 +114,7 @@ fn settings_and_every_fault_kind_round_trip() {
     let mut unsaid = Vec::new();
     for word in fault::words() {
         let more = match word {
-            "crash_at" => "probe = 'log cut'\n",
+            "crash_at" => "probe = 'log truncated'\n",
             // With a random duration, the fault might end before its first flap.
             "flap" => "for = '6s'\n",
             _ => "",

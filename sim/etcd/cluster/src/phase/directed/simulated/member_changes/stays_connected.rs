@@ -9,7 +9,7 @@ use super::{Requester, UNHEALTHY};
 use crate::phase::directed::simulated::prelude::*;
 
 /// The probe for a membership change that is rejected because the connections are too recent.
-const REFUSED: &str = "membership change refused for want of connections";
+const REFUSED: &str = "membership change refused, too few peers connected";
 
 /// The probes for the end of a peer stream.
 const BREAKS: [&str; 2] = ["peer stream restarted", "peer stream silent"];
