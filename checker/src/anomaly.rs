@@ -7,19 +7,19 @@ pub const STALE_READ: &str = "stale read";
 /// Members act as separate clusters, or under separate leaders.
 pub const SPLIT_BRAIN: &str = "split brain";
 /// The store shows a change that no request made.
-pub const PHANTOM_WRITE: &str = "phantom write";
+pub(crate) const PHANTOM_WRITE: &str = "phantom write";
 /// A read returned a value that no write can have written.
 pub const GARBAGE_READ: &str = "garbage read";
 /// A later write got an earlier revision or version.
 pub const REORDERED_WRITES: &str = "reordered writes";
 /// A response does not fit the state at its revision.
-pub const WRONG_RESPONSE: &str = "wrong response";
+pub(crate) const WRONG_RESPONSE: &str = "wrong response";
 /// A request was rejected without cause, or succeeded although it should have been rejected.
-pub const WRONG_ERROR: &str = "wrong error";
+pub(crate) const WRONG_ERROR: &str = "wrong error";
 /// A compaction's effect contradicts its response.
-pub const WRONG_COMPACTION: &str = "wrong compaction";
+pub(crate) const WRONG_COMPACTION: &str = "wrong compaction";
 /// A watch event does not fit the write of its revision.
-pub const WRONG_EVENT: &str = "wrong event";
+pub(crate) const WRONG_EVENT: &str = "wrong event";
 /// The operations have no valid order, and no more specific name applies.
 pub const NOT_LINEARIZABLE: &str = "not linearizable";
 

@@ -81,7 +81,6 @@ pub struct Screen {
 
 /// The optional parts of the report.
 #[derive(Clone, Copy, Debug, Default)]
-#[non_exhaustive]
 pub struct Options<'a> {
     /// A description of the tested executable.
     pub server: Option<&'a str>,
@@ -90,7 +89,6 @@ pub struct Options<'a> {
     /// Whether to list everything that was not checked, instead of the largest gaps.
     pub verbose: bool,
     /// The lines of the members' output that stand out.
-    #[doc(hidden)]
     pub excerpt: &'a [TimelineEvent],
 }
 

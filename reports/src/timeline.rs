@@ -31,7 +31,6 @@ pub struct Timeline {
 
 impl Timeline {
     /// Returns when the first fault began (ns).
-    #[doc(hidden)]
     pub fn first_fault_ns(&self) -> Option<u64> {
         self.faults_without_switches().map(|span| span.start_ns).min()
     }
@@ -148,7 +147,6 @@ pub struct Stop {
 
 /// An event or a period that the history does not show, for the report's page.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Annotation {
     /// What it describes.
     pub topic: Topic,
@@ -177,7 +175,6 @@ impl Annotation {
 /// What an [`Annotation`] describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Topic {
     /// A login.
     Login,

@@ -20,7 +20,6 @@ pub fn below(folder: &Path) -> Result<Vec<PathBuf>, LoadError> {
 }
 
 /// Returns whether a search of a directory skips this entry: it is hidden, or has a crate's sources, builds or reports.
-#[doc(hidden)]
 pub fn is_passed_over(path: &Path) -> bool {
     let is_of_crate = || path.with_file_name("Cargo.toml").exists();
     path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'))

@@ -8,9 +8,9 @@ use std::path::Path;
 pub(crate) const FOLDER: &str = "scenarios";
 
 /// The size limit of a scenario.
-pub const SCENARIO_BYTES_MAX: u64 = 16 << 20;
+pub(crate) const SCENARIO_BYTES_MAX: u64 = 16 << 20;
 /// The size limit of a plan, which may list every operation of a run.
-pub const PLAN_BYTES_MAX: u64 = 256 << 20;
+pub(crate) const PLAN_BYTES_MAX: u64 = 256 << 20;
 
 /// Returns whether a file is a plan rather than a scenario, by its extension.
 pub fn is_plan(path: &Path) -> bool {

@@ -46,7 +46,6 @@ impl<'a> Loader<'a> {
     }
 
     /// Like [`Loader::load`], for a scenario that may use a test's own names.
-    #[doc(hidden)]
     pub fn load_with_names(
         &self,
         path: &Path,
@@ -56,7 +55,6 @@ impl<'a> Loader<'a> {
     }
 
     /// Like [`Loader::parse`], for a scenario that may use a test's own names.
-    #[doc(hidden)]
     pub fn parse_with_names(
         &self,
         file: &str,

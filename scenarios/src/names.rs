@@ -21,7 +21,6 @@ pub struct Names {
 
 /// A part of a fault's target that names a role.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RoleTarget {
     /// The index of the `[[fault]]`.
     pub rule: usize,

@@ -21,9 +21,7 @@ use serde_json::Value;
 use crate::LoadError;
 use crate::directed::DirectedTest;
 use crate::error::{Diagnostic, excerpt};
-use crate::fault::{
-    ClockFault, Fault, Group, NamedAction, ProcessFault, Start, Target, Task, Trigger,
-};
+use crate::fault::{Fault, Group, NamedAction, ProcessFault, Start, Target, Trigger};
 use crate::planted::Plant;
 use crate::retired;
 use crate::settings::{
@@ -104,37 +102,6 @@ impl Plan {
     /// Returns whether the plan has a [`Maintenance`](crate::fault::Maintenance) action.
     pub fn has_maintenance(&self) -> bool {
         self.faults.iter().any(|planned| matches!(planned.fault, Fault::Maintenance(_)))
-    }
-
-    /// Returns whether the plan replaces a member while the cluster runs.
-    pub fn replaces_members(&self) -> bool {
-        let changes =
-            |fault: &Fault| matches!(fault, Fault::Operator(act) if act.changes_members());
-        self.faults.iter().any(|planned| changes(&planned.fault))
-    }
-
-    /// Returns whether a fault puts a member's timers off: it pauses or throttles it, stalls its replication, or
-    /// drifts its clock.
-    pub fn holds_up_members(&self) -> bool {
-        self.faults.iter().any(|planned| {
-            matches!(
-                planned.fault,
-                Fault::Clock(ClockFault::ClockDrift { .. })
-                    | Fault::Process(
-                        ProcessFault::Pause
-                            | ProcessFault::Suspend
-                            | ProcessFault::StallTask {
-                                task: Task::WalWriter
-                                    | Task::Applier
-                                    | Task::PeerLink
-                                    | Task::SnapshotSender
-                                    | Task::SnapshotReceiver,
-                                ..
-                            }
-                            | ProcessFault::SlowCpu { .. }
-                    )
-            )
-        })
     }
 
     /// Formats the plan as pretty-printed JSON with a final newline. Each recorded operation takes one line.

@@ -103,7 +103,7 @@ impl Step {
     /// The `op` of a call of any unary RPC.
     pub const RPC: &str = "rpc";
     /// The client numbers of those calls.
-    pub const RPC_CLIENTS: std::ops::Range<u16> = 304..336;
+    pub(crate) const RPC_CLIENTS: std::ops::Range<u16> = 304..336;
 
     /// Returns whether the step calls an RPC by its name.
     pub fn is_rpc(&self) -> bool {

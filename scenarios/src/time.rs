@@ -119,7 +119,6 @@ pub fn parse_ns(text: &str) -> Result<u64, String> {
 }
 
 /// Parses a time in a run, as a command line gives it. A bare number is in seconds.
-#[doc(hidden)]
 pub fn parse_moment_ns(text: &str) -> Result<u64, String> {
     let unit = if text.trim_end().ends_with(|c: char| c.is_ascii_digit()) { "s" } else { "" };
     let ns = parse_ns(&format!("{}{unit}", text.trim()));

@@ -12,19 +12,6 @@ use mettle_checker::{Examination, Figures, Report, Skipped, Verdict};
 use mettle_page::scene::{Scene, Stage};
 use mettle_page::{Fault, Finding, Meanwhile, Page};
 
-/// Renders the HTML page for a checked history, showing `command` as the way to repeat the check. If the page and the
-/// history together exceed `memory_bytes`, returns the number of bytes needed as the error.
-pub fn of_recording(
-    file: &str,
-    command: &str,
-    recording: &Recording,
-    report: &Report,
-    memory_bytes: u64,
-) -> Result<String, u64> {
-    let examination = Examination::new(report.clone(), Skipped::default());
-    of_examination(file, command, recording, &examination, memory_bytes)
-}
-
 /// Like [`of_recording`], and also shows what was not checked.
 pub fn of_examination(
     file: &str,

@@ -5,7 +5,6 @@ use std::ops::{Range, RangeInclusive};
 
 /// An entry of the [table](crate::table). No other crate can create one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Excuse {
     /// Its name in verdicts.
     pub name: &'static str,

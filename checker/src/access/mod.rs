@@ -53,7 +53,7 @@ impl AccessHistory {
 }
 
 /// Returns a report without checks, for a run that has no other history.
-pub fn empty_report() -> Report {
+pub(crate) fn empty_report() -> Report {
     Report {
         verdict: Verdict::Legal,
         checks: Vec::new(),

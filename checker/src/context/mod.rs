@@ -104,7 +104,6 @@ impl Context {
     }
 
     /// Like [`Context::check`], but a watcher's checks continue after each violation that `accepts`. Also returns those.
-    #[doc(hidden)]
     pub fn check_accepting(
         &self,
         history: &History,

@@ -81,7 +81,7 @@ impl Leases {
 impl Store {
     /// Declares which lease ids are granted at most once. After such a lease ends, every put that uses it
     /// is rejected.
-    pub fn grant_once(&mut self, leases: BTreeSet<i64>) {
+    pub(crate) fn grant_once(&mut self, leases: BTreeSet<i64>) {
         self.leases.once = leases;
     }
 

@@ -47,7 +47,7 @@ pub const ELECTIONS: &str = "service.elections";
 /// Check name: writes succeed again soon after a quorum is restored.
 pub const RECOVERY: &str = "service.recovery";
 /// Check name: a write in flight during an election completes or is rejected soon afterwards.
-pub const PENDING: &str = "service.pending";
+pub(crate) const PENDING: &str = "service.pending";
 /// Check name: serializable reads on a healthy, recovered quorum have bounded staleness.
 pub const STALE: &str = "service.stale";
 

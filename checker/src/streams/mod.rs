@@ -11,7 +11,7 @@ use crate::model::Span;
 use crate::verdict::Violation;
 
 /// The name of the check on watcher creation.
-pub const CREATED: &str = "watch.created";
+pub(crate) const CREATED: &str = "watch.created";
 /// The name of the check on watcher cancellation.
 pub const CANCELED: &str = "watch.canceled";
 
@@ -183,7 +183,7 @@ pub fn moment(record: &Record) -> (u64, u8) {
 
 /// Like [`streams`], for part of a history. `starts` overrides the first revision to check for some watchers, keyed
 /// by the record id of their create request. A cancellation whose id is in `starts` belongs to an earlier part.
-pub fn streams_of<'a>(
+pub(crate) fn streams_of<'a>(
     records: impl Iterator<Item = &'a Record>,
     starts: &BTreeMap<u64, i64>,
 ) -> Streams<'a> {

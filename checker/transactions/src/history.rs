@@ -10,7 +10,6 @@ const ITEMS_MAX: usize = 1 << 28;
 
 /// What the keys hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Model {
     /// A write appends to a list, and a read returns the whole list.
     ListAppend,
@@ -33,7 +32,6 @@ impl From<i64> for Symbol {
 
 /// One step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Step {
     /// A key, and the value that is appended or written.
     Write(Symbol, Symbol),
@@ -43,7 +41,6 @@ pub enum Step {
 
 /// How a transaction ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Outcome {
     /// It took effect.
     Committed,
@@ -55,7 +52,6 @@ pub enum Outcome {
 
 /// A transaction, without its steps.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Transaction {
     /// Its number in messages.
     pub id: u64,

@@ -4,7 +4,6 @@ use crate::{Assumption, Level};
 
 /// What a history is checked against. The default is `strict-serializable`, without assumptions.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Options {
     /// The isolation level that the system promises.
     pub level: Level,

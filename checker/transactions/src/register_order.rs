@@ -12,7 +12,6 @@ use crate::{Model, Outcome, Transaction};
 
 /// What the user grants about the versions of a register. It parses from its [name](Assumption::NAMES).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Assumption {
     /// A write follows the version that its transaction has read.
     WritesFollowReads,

@@ -7,7 +7,6 @@ use crate::level::{AnomalyKind, Order};
 
 /// The result of a check.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Report {
     /// One example of each kind of anomaly that was found and that the level forbids, the plainest first.
     pub anomalies: Vec<Anomaly>,
@@ -23,7 +22,6 @@ pub struct Report {
 
 /// Something that a level forbids.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Anomaly {
     /// Elle's name, such as `G2-item` or `G-single-item-realtime`.
     pub name: String,
@@ -41,7 +39,6 @@ pub struct Anomaly {
 
 /// The reason why one transaction must precede another.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Edge {
     /// The id of the earlier transaction.
     pub from: u64,

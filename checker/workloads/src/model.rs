@@ -2,7 +2,6 @@
 
 /// What the operations of a history mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Model {
     /// Transactions that append to lists, and read them.
     ListAppend,

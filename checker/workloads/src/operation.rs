@@ -15,7 +15,6 @@ pub struct Moment {
 
 /// An invocation and its completion.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Operation {
     /// Its number in messages.
     pub id: u64,

@@ -5,7 +5,6 @@ use crate::{Assumption, Level, Model, Moment};
 
 /// What a system promises. The default is the strongest promise of each model.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Promises {
     /// The isolation level of transactions, if it is not `strict-serializable`.
     pub isolation: Option<Level>,

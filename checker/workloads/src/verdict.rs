@@ -14,7 +14,6 @@ const VALUE_CHARS: usize = 60;
 
 /// The result of a check.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Verdict {
     /// What the system has done wrong.
     pub violation: Option<Violation>,
@@ -30,7 +29,6 @@ pub struct Verdict {
 
 /// A broken promise.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Violation {
     /// The explanation. It has a further line for each edge of a cycle.
     pub reason: String,
@@ -44,7 +42,6 @@ pub struct Violation {
 
 /// What a history has used of the weaker promises.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Tolerated {
     /// The reads that missed an acknowledged write.
     pub stale_reads: u64,

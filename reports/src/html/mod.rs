@@ -61,7 +61,6 @@ pub fn page(
 
 /// The optional parts of [`page_of_rows`].
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Details {
     /// Events that the rows do not show.
     pub annotations: Vec<Annotation>,
@@ -70,13 +69,10 @@ pub struct Details {
     /// The command that exports a crashed disk.
     pub export: Option<String>,
     /// The edges of a cycle of transactions.
-    #[doc(hidden)]
     pub cycle: serde_json::Value,
     /// What the system's weaker promises have allowed.
-    #[doc(hidden)]
     pub allowed: String,
     /// The lines of the nodes' output that stand out.
-    #[doc(hidden)]
     pub excerpt: Vec<TimelineEvent>,
 }
 

@@ -15,7 +15,6 @@ const TITLE_CHARS: usize = 160;
 /// The failed runs with the same check and message, and one example.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct Failure {
     /// The name of the verdict, or `error` if the harness failed.
     pub verdict: String,
@@ -42,7 +41,6 @@ pub struct Failure {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub actions: Vec<String>,
     /// Whether the message quotes the system, so that only [`Failure::sentence`] tells causes apart.
-    #[doc(hidden)]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_quoted: bool,
 }
@@ -64,7 +62,6 @@ struct Size {
 
 /// The failures that probably have one cause.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Group {
     /// The check and the kind of violation, such as `epoch.durable: lost write`.
     pub title: String,

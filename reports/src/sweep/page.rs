@@ -65,7 +65,6 @@ pub fn coverage_sections(coverage: &Coverage) -> String {
 }
 
 /// Renders the tables of checks and faults without the matrix, whose features are those of etcd.
-#[doc(hidden)]
 pub fn table_sections(coverage: &Coverage) -> String {
     checks(coverage) + &faults(coverage)
 }

@@ -47,7 +47,6 @@ pub(super) fn linked() -> Vec<Check> {
 
 /// The kind of a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Anomaly {
     /// Two leaders or two clusters.
     SplitBrain,

@@ -147,7 +147,6 @@ impl Kind {
 }
 
 // A conversion to an internal type releases no name, unlike a method of `Kind`.
-#[doc(hidden)]
 impl From<&Kind> for Requirement {
     fn from(kind: &Kind) -> Requirement {
         kind.requires

@@ -262,7 +262,7 @@ impl Maintenance {
     }
 
     /// Returns whether `word` is the name of a maintenance action.
-    pub fn has_word(word: &str) -> bool {
+    pub(crate) fn has_word(word: &str) -> bool {
         super::named(word).is_some_and(|(family, _)| family.name == FAMILY.name)
     }
 }

@@ -2,7 +2,6 @@
 
 /// A condition that holds for a member over some time. A member can be in several at once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum MemberState {
     /// The process has started, but not yet its event loop.
     Starting,

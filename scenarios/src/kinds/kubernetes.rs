@@ -12,7 +12,7 @@ crate::declare_checks! {
 }
 
 /// The most API servers.
-pub const SERVERS_MAX: u64 = 4;
+pub(crate) const SERVERS_MAX: u64 = 4;
 
 /// The key `servers`.
 pub const SERVERS: Parameter = Parameter::number("servers", 1..=SERVERS_MAX, 2);

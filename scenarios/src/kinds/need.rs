@@ -2,7 +2,6 @@
 
 /// A precondition of an action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Need {
     /// An epoch is open.
     OneHistory,
@@ -75,7 +74,7 @@ pub enum Requirement {
 
 impl Requirement {
     /// The built-in server, with no further explanation.
-    pub const BUILT_IN_SERVER: Requirement =
+    pub(crate) const BUILT_IN_SERVER: Requirement =
         Requirement::BuiltInServer("it needs the built-in server");
 
     /// Returns whether the built-in server cannot meet the requirement.

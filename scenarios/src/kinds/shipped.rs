@@ -26,7 +26,6 @@ pub static FREEZE_THREAD: Declaration = Declaration {
 };
 
 /// `hold_threads`.
-#[doc(hidden)]
 pub static HOLD_THREADS: Declaration = Declaration {
     name: "hold_threads",
     family: Family::Maintenance,
@@ -175,7 +174,6 @@ pub static EPILOGUE: Declaration = Declaration {
 };
 
 /// `early_end`.
-#[doc(hidden)]
 pub static EARLY_END: Declaration = Declaration {
     name: "early_end",
     family: Family::Maintenance,
@@ -190,11 +188,9 @@ pub static EARLY_END: Declaration = Declaration {
 };
 
 /// The number of cases of [`RAFT_CORE`].
-#[doc(hidden)]
 pub const CASES: Parameter = Parameter::number("cases", 1..=100_000, 300);
 
 /// `raft_core`.
-#[doc(hidden)]
 pub static RAFT_CORE: Declaration = Declaration {
     name: "raft_core",
     family: Family::Maintenance,
@@ -210,7 +206,6 @@ pub static RAFT_CORE: Declaration = Declaration {
 };
 
 /// Returns whether an action only says how a run ends. Such an action causes no failure, and no swarm draws it.
-#[doc(hidden)]
 pub fn shapes_the_end(name: &str) -> bool {
     [EPILOGUE.name, EARLY_END.name].contains(&name)
 }

@@ -21,7 +21,7 @@ pub struct Step {
 
 impl Step {
     /// Reaching a position takes one draw for each.
-    pub const POSITION_MAX: u32 = 100_000;
+    pub(crate) const POSITION_MAX: u32 = 100_000;
 }
 
 impl fmt::Display for Step {

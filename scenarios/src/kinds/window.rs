@@ -32,7 +32,6 @@ impl Window {
 }
 
 /// The conflicts of the windows around every job of a storage thread.
-#[doc(hidden)]
 pub const STORAGE_CONFLICTS: [&str; 3] = ["compaction", "cancellation", "snapshot"];
 
 macro_rules! windows {

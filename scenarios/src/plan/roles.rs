@@ -9,11 +9,6 @@ impl Plan {
         (self.cluster.arbiter == 1 && self.voters() > 1).then_some(self.voters())
     }
 
-    /// Returns the number of members that serve clients: all but the arbiter.
-    pub fn serving_members(&self) -> u32 {
-        self.members - u32::from(self.arbiter().is_some())
-    }
-
     /// Returns the number of members that vote: all but the read replicas.
     pub fn voters(&self) -> u32 {
         self.members.saturating_sub(self.cluster.replicas as u32).max(1)

@@ -122,7 +122,7 @@ settings! {
 
 impl FloorRule {
     /// The default minimum number of successful operations.
-    pub const OK_OPERATIONS: u64 = 200;
+    pub(crate) const OK_OPERATIONS: u64 = 200;
 
     fn traffic(keys: &mut Keys<'_>) -> Result<BTreeMap<String, u64>, LoadError> {
         let mut floors = BTreeMap::new();

@@ -66,7 +66,7 @@ impl Draw {
     }
 
     /// Draws a time: log-uniformly if the ends of the range are far apart, and otherwise uniformly.
-    pub fn draw_wide(self, random: &mut impl Random) -> u64 {
+    pub(crate) fn draw_wide(self, random: &mut impl Random) -> u64 {
         let Draw { min_ns, max_ns } = self;
         if max_ns / min_ns.max(1) < WIDE {
             return self.draw(random);

@@ -71,19 +71,6 @@ const EVENTS: &[(&str, Group)] = &[
 const FIRST_ORDINAL: u64 = 7000;
 
 impl Swarm {
-    /// Draws the faults that `held_permille` adds to this seed.
-    pub fn held_states(
-        &self,
-        members: u32,
-        duration_ns: u64,
-        probes: &[&str],
-        sources: &impl Sources,
-    ) -> Vec<FaultRule> {
-        let state =
-            |ordinal| self.held_state(ordinal, members, (duration_ns, probes), sources, |_| true);
-        (0..self.held_count(sources)).filter_map(state).flatten().collect()
-    }
-
     /// Draws the number of states that this seed holds.
     pub(super) fn held_count(&self, sources: &impl Sources) -> u64 {
         if !self.adds(Feature::HeldStates, sources) {

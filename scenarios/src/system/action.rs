@@ -10,7 +10,6 @@ const KEYS: [&str; 7] = ["name", "run", "role", "target", "undo", "at_most", "wi
 
 /// A step of an operator, which a run takes as it does a fault.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Action {
     /// Its name in scenarios and reports.
     pub name: String,
@@ -32,7 +31,6 @@ pub struct Action {
 
 /// Where the command of an action runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Place {
     /// On another host.
     Beside,

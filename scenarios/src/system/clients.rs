@@ -40,7 +40,6 @@ const KEYS: [&str; 11] = [
 
 /// The programs that perform a model's operations.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Clients {
     /// Their number.
     pub count: u16,
@@ -72,7 +71,6 @@ pub struct Clients {
 
 /// A command that prints operations. It runs on the real machine.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Generator {
     /// The program and its arguments.
     pub command: Vec<String>,

@@ -52,7 +52,6 @@ pub fn keys() -> Vec<&'static str> {
 
 /// What a system file says besides its scenario.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct SystemFile {
     /// The roles, in the order of their nodes' numbers.
     pub roles: Vec<Role>,
@@ -81,16 +80,13 @@ pub struct SystemFile {
     /// The variables that no text uses.
     pub unused_variables: Vec<String>,
     /// The arguments that name a file beside it, and that a run may show to mean something else.
-    #[doc(hidden)]
     pub file_words: Vec<FileWord>,
     /// Its text, those of the files that it extends, and the ids of its images.
-    #[doc(hidden)]
     pub sources: Vec<String>,
 }
 
 /// A group of nodes that run the same program.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Role {
     /// Its name.
     pub name: String,
@@ -99,7 +95,6 @@ pub struct Role {
     /// How long after the start of the traffic they start (ns).
     pub joins_after_ns: u64,
     /// The earlier roles that must be ready before they first start.
-    #[doc(hidden)]
     pub after: Vec<String>,
     /// What they run.
     pub program: Program,
@@ -111,7 +106,6 @@ pub struct Role {
 
 /// How to tell that a node leads. It has either lines or a program.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Leadership {
     /// The node begins to lead when it prints one of these texts.
     pub lines: Vec<String>,
@@ -123,7 +117,6 @@ pub struct Leadership {
 
 /// A node is ready once all of these hold.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Readiness {
     /// It listens on this TCP port.
     pub port: Option<u16>,
@@ -132,13 +125,11 @@ pub struct Readiness {
     /// This succeeds on another host.
     pub program: Option<Program>,
     /// Whether that runs on the node itself instead.
-    #[doc(hidden)]
     pub is_on_node: bool,
 }
 
 /// A program that passes by its exit code.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Script {
     /// `setup`, `traffic`, `final` or `restart`.
     pub phase: &'static str,
@@ -153,7 +144,6 @@ pub struct Script {
 }
 
 /// Opens the image with a name, relative to a directory. The error is the problem and its remedy.
-#[doc(hidden)]
 pub type OpenImage = fn(&Path, &str) -> Result<Image, (String, String)>;
 
 struct Context {
@@ -210,7 +200,6 @@ impl SystemFile {
     }
 
     /// Like [`SystemFile::parse`], for a file that may name images.
-    #[doc(hidden)]
     pub fn parse_with_images(
         path: &Path,
         text: &str,

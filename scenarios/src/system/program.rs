@@ -26,7 +26,6 @@ pub fn overlap_with_memory(path: &str) -> Option<&'static str> {
 
 /// A command and its machine. The texts may still have `{id}`, `{name}` and `{ip}`.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Program {
     /// The program's simulated path or its name, and the arguments.
     pub command: Vec<String>,
@@ -39,28 +38,29 @@ pub struct Program {
     /// The id of the user and the group.
     pub user: u32,
     /// The image that is its root.
-    #[doc(hidden)]
     pub image: Option<Image>,
     /// The directories on the disk, besides `/data`.
-    #[doc(hidden)]
     pub disk: Vec<String>,
     /// The first working directory, if it is not the usual one.
-    #[doc(hidden)]
     pub directory: Option<String>,
 }
 
 /// An unpacked container image, and its configuration.
-#[doc(hidden)]
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Image {
     /// The real directory with its files.
     pub root: PathBuf,
+    /// `ENTRYPOINT`.
     pub entry_point: Vec<String>,
+    /// `CMD`.
     pub arguments: Vec<String>,
+    /// `ENV`.
     pub env: BTreeMap<String, String>,
+    /// `USER`, as a number.
     pub user: u32,
+    /// `WORKDIR`.
     pub directory: Option<String>,
+    /// `VOLUME`.
     pub volumes: Vec<String>,
 }
 
@@ -161,7 +161,6 @@ impl Program {
     }
 
     /// Adds the mounts and files of `other` at the paths that this lacks.
-    #[doc(hidden)]
     pub fn add_missing_files(&mut self, other: &Program) {
         self.mounts =
             other.mounts.clone().into_iter().chain(std::mem::take(&mut self.mounts)).collect();

@@ -67,12 +67,14 @@ impl Histogram {
     }
 
     /// Returns each bucket's upper bound in seconds, with its cumulative count.
-    pub fn cumulated(&self) -> Vec<(f64, u64)> {
+    #[cfg(test)]
+    pub(crate) fn cumulated(&self) -> Vec<(f64, u64)> {
         self.distribution.summary(Duration::from_secs(1)).buckets
     }
 
     /// Returns the sum of all durations in seconds, and their count.
-    pub fn sum_and_count(&self) -> (f64, u64) {
+    #[cfg(test)]
+    pub(crate) fn sum_and_count(&self) -> (f64, u64) {
         let Summary { sum, count, .. } = self.distribution.summary(Duration::from_secs(1));
         (sum, count)
     }

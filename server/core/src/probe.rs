@@ -219,7 +219,6 @@ pub fn covering_test(probe: &str) -> Option<&'static str> {
 }
 
 /// Returns why a long sweep may miss a probe.
-#[doc(hidden)]
 pub fn reason_for_gap(probe: &str) -> Option<&'static str> {
     Some(covered_row(probe)?.split_once("; ")?.1)
 }

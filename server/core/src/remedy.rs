@@ -100,28 +100,29 @@ const fn restore(when: When) -> Remedy {
     Remedy { when, steps, discards: Discards::NotInSnapshot }
 }
 
-pub const START_PEERS: Remedy = harmless(When::PeersAreDown, &[StartPeers]);
-pub const MOUNT_WAL: Remedy = harmless(When::WalIsUnmounted, &[StopThis, MountWal, Restart]);
+pub(crate) const START_PEERS: Remedy = harmless(When::PeersAreDown, &[StartPeers]);
+pub(crate) const MOUNT_WAL: Remedy = harmless(When::WalIsUnmounted, &[StopThis, MountWal, Restart]);
 pub const ADD_MEMBER: Remedy = harmless(When::NeverAdded, &[AddThis, StartExisting]);
-pub const CORRECT_FLAGS: Remedy = harmless(When::FlagsAreWrong, &[CorrectFlags]);
-pub const USE_EXISTING: Remedy = harmless(When::ClusterRuns, &[AddThis, StartExisting]);
-pub const DROP_FORCE: Remedy = harmless(When::ForceIsMistake, &[DropForce]);
-pub const READ_DATA: Remedy = harmless(When::ReadingData, &[SaveSnapshot]);
-pub const RETURN_DIRECTORY: Remedy = harmless(When::DirectoryIsMisplaced, &[ReturnDirectory]);
-pub const KEEP_MOVED: Remedy = harmless(When::DirectoryWasMoved, &[RemoveStamp, Restart]);
-pub const EMPTY_SET_ASIDE: Remedy = harmless(When::SetAsideIsFull, &[EmptySetAside]);
-pub const DROP_ARBITER: Remedy = harmless(When::RoleFlagIsWrong, &[SetArbiter(false)]);
-pub const JOIN_REPLACEMENT: Remedy = join(When::ClusterWasReplaced);
-pub const JOIN_THEIRS: Remedy = join(When::KeepingTheirs);
-pub const REUSE_MACHINE: Remedy = join(When::ReusingMachine);
-pub const RESTORE: Remedy = restore(When::QuorumIsLost);
-pub const RESTORE_OWN: Remedy = restore(When::KeepingOwn);
-pub const FORCE_NEWEST: Remedy = Remedy {
+pub(crate) const CORRECT_FLAGS: Remedy = harmless(When::FlagsAreWrong, &[CorrectFlags]);
+pub(crate) const USE_EXISTING: Remedy = harmless(When::ClusterRuns, &[AddThis, StartExisting]);
+pub(crate) const DROP_FORCE: Remedy = harmless(When::ForceIsMistake, &[DropForce]);
+pub(crate) const READ_DATA: Remedy = harmless(When::ReadingData, &[SaveSnapshot]);
+pub(crate) const RETURN_DIRECTORY: Remedy =
+    harmless(When::DirectoryIsMisplaced, &[ReturnDirectory]);
+pub(crate) const KEEP_MOVED: Remedy = harmless(When::DirectoryWasMoved, &[RemoveStamp, Restart]);
+pub(crate) const EMPTY_SET_ASIDE: Remedy = harmless(When::SetAsideIsFull, &[EmptySetAside]);
+pub(crate) const DROP_ARBITER: Remedy = harmless(When::RoleFlagIsWrong, &[SetArbiter(false)]);
+pub(crate) const JOIN_REPLACEMENT: Remedy = join(When::ClusterWasReplaced);
+pub(crate) const JOIN_THEIRS: Remedy = join(When::KeepingTheirs);
+pub(crate) const REUSE_MACHINE: Remedy = join(When::ReusingMachine);
+pub(crate) const RESTORE: Remedy = restore(When::QuorumIsLost);
+pub(crate) const RESTORE_OWN: Remedy = restore(When::KeepingOwn);
+pub(crate) const FORCE_NEWEST: Remedy = Remedy {
     when: When::QuorumIsLostButOneIsIntact,
     steps: &[StopAll, ForceNewest, UpdateUrl, MoveAway(Whose::Others), AddOthers],
     discards: Discards::NotInForced,
 };
-pub const FORCE_THEIRS: Remedy = Remedy {
+pub(crate) const FORCE_THEIRS: Remedy = Remedy {
     when: When::KeepingTheirsWithoutQuorum,
     steps: &[
         StopAll,
@@ -133,7 +134,7 @@ pub const FORCE_THEIRS: Remedy = Remedy {
     ],
     discards: Discards::NotInForced,
 };
-pub const FORCE_OWN: Remedy = Remedy {
+pub(crate) const FORCE_OWN: Remedy = Remedy {
     when: When::KeepingOwn,
     steps: &[StopAll, ForceThis, UpdateUrl, MoveAway(Whose::Others), AddOthers],
     discards: Discards::NotInForced,
@@ -145,14 +146,15 @@ const CHANGE_ROLE: Remedy = Remedy {
 };
 
 /// For an arbiter that lacks its flag.
-pub const WAS_ARBITER: &[Remedy] = &[
+pub(crate) const WAS_ARBITER: &[Remedy] = &[
     harmless(When::RoleFlagIsWrong, &[SetArbiter(true)]),
     RETURN_DIRECTORY,
     REUSE_MACHINE,
     RESTORE,
 ];
 /// For a data member that has the flag of an arbiter.
-pub const WAS_DATA_MEMBER: &[Remedy] = &[DROP_ARBITER, RETURN_DIRECTORY, CHANGE_ROLE, RESTORE];
+pub(crate) const WAS_DATA_MEMBER: &[Remedy] =
+    &[DROP_ARBITER, RETURN_DIRECTORY, CHANGE_ROLE, RESTORE];
 /// For a directory that belongs to another member than the flags say.
 pub const WRONG_MACHINE: &[Remedy] =
     &[RETURN_DIRECTORY, CORRECT_FLAGS, REUSE_MACHINE, FORCE_NEWEST, RESTORE];

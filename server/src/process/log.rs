@@ -128,7 +128,7 @@ pub fn end() {
 
 /// Aborts the process after `time` unless it has exited by then, in case writing its last output blocks.
 #[expect(clippy::disallowed_methods, reason = "exiting must not depend on the async runtime")]
-pub fn end_process_within(time: Duration) {
+pub(crate) fn end_process_within(time: Duration) {
     spawn_thread(move || {
         thread::sleep(time);
         std::process::abort();

@@ -11,7 +11,6 @@ use crate::member::Member;
 
 /// A reason why a member may not work as usual.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Impairment {
     /// It is the target of an action of any kind.
     Targeted,

@@ -14,11 +14,9 @@ use nix::unistd::Pid;
 use crate::Interrupt;
 
 /// Begins a line of a child's stderr that the user should see while it runs.
-#[doc(hidden)]
 pub const NOTICE: &str = "mettle-notice ";
 
 /// Makes the parent of this process show a line at once.
-#[doc(hidden)]
 pub fn announce(line: &str) {
     // A simulated thread may hold the lock of the standard error.
     let stderr = io::stderr().as_fd().try_clone_to_owned().map(std::fs::File::from);

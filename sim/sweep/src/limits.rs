@@ -71,7 +71,7 @@ impl Limits {
     }
 
     /// Counts failed runs.
-    pub fn add_failures(&self, failures: u64) {
+    pub(crate) fn add_failures(&self, failures: u64) {
         self.failures.fetch_add(failures, Ordering::Relaxed);
     }
 

@@ -173,7 +173,7 @@ impl Latency {
     }
 
     /// Returns a latency with uniform jitter and no tail.
-    pub const fn uniform(base_ns: u64, jitter_ns: u64) -> Latency {
+    pub(crate) const fn uniform(base_ns: u64, jitter_ns: u64) -> Latency {
         Latency { base_ns, jitter_ns, tail_ppm: 0, tail_ns: 0 }
     }
 

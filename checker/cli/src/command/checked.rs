@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use mettle_check::import::{self, Recording};
 use mettle_checker::history::ReadError;
-use mettle_checker::{Examination, Skipped, Verdict};
+use mettle_checker::{Examination, Verdict};
 
 use super::args::Args;
 use super::progress::Progress;
@@ -68,10 +68,6 @@ impl Checked {
                 (Recording::Log(log), _) => {
                     Examination::new(log.check(&args.options()), log.not_checked.clone())
                 }
-                _ => Examination::new(
-                    mettle_check::check(&input, &args.options()),
-                    Skipped::default(),
-                ),
             };
             (input, report)
         });

@@ -36,7 +36,6 @@ const FORMATS: [&dyn Importer; 6] = [
 
 /// A parsed history, ready to be checked.
 #[derive(Debug)]
-#[non_exhaustive]
 #[expect(clippy::large_enum_variant, reason = "there is one for each file")]
 pub enum Recording {
     /// A history of etcd operations and watches.

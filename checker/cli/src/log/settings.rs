@@ -21,7 +21,6 @@ pub struct Settings {
 
 /// What the operations of a log mean.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-#[non_exhaustive]
 pub enum Model {
     /// :read, :write and :delete
     Register,
@@ -79,7 +78,6 @@ impl Model {
     }
 
     /// Returns the workload, unless the model is checked by a search for an order.
-    #[doc(hidden)]
     pub fn workload(self) -> Option<Workload> {
         Some(match self {
             Model::Register

@@ -276,7 +276,6 @@ impl Log {
     }
 
     /// Sets what a workload is checked against. It fails if that depends on times that the log lacks.
-    #[doc(hidden)]
     pub fn promise(&mut self, promises: &Promises) -> Result<(), &'static str> {
         if promises.are_weak() && self.times.is_none() {
             return Err("not every entry has a :time, so no delay can be measured");
@@ -289,7 +288,6 @@ impl Log {
     }
 
     /// Returns the details of a workload's verdict.
-    #[doc(hidden)]
     pub fn workload_verdict(&self) -> Option<&mettle_workloads::Verdict> {
         self.workload().map(Workload::verdict)
     }

@@ -36,7 +36,7 @@ impl Batch {
     }
 
     /// Returns whether the next entries can be applied without a switch to a blocking thread.
-    pub fn is_brief(&self) -> bool {
+    pub(crate) fn is_brief(&self) -> bool {
         self.is_brief
     }
 

@@ -102,7 +102,11 @@ pub fn replay(store: &Store, entries: &[Entry]) -> Result<(), StoreError> {
 
 impl Batch {
     /// Applies the next entries to `store` atomically, until they hold [`APPLIED_BYTES_MAX`] of memory.
-    pub fn apply_some(&mut self, store: &Store, callers: Callers) -> Result<Outcome, StoreError> {
+    pub(crate) fn apply_some(
+        &mut self,
+        store: &Store,
+        callers: Callers,
+    ) -> Result<Outcome, StoreError> {
         let Some((last, _)) = self.decoded.back() else { return Ok(Outcome::default()) };
         if planted!("applied_index_ahead_of_data") {
             store.commit_mark_early(*last)?;

@@ -76,7 +76,7 @@ pub struct Claims {
 
 impl PasswordHash {
     /// Returns a digest that changes with the password. It hides the salt, so it does not help to guess the password.
-    pub fn fingerprint(&self) -> String {
+    pub(crate) fn fingerprint(&self) -> String {
         let digest: [u8; 32] = Sha256::digest(&self.0).into();
         format!("{:x}", u64::from_be_bytes(*digest.first_chunk().expect("a digest has 32 bytes")))
     }

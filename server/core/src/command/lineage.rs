@@ -60,7 +60,7 @@ impl Lineage {
     }
 
     /// Returns the lineage in an encoded command, if the command is a marker.
-    pub fn in_command(image: &[u8]) -> Option<Lineage> {
+    pub(crate) fn in_command(image: &[u8]) -> Option<Lineage> {
         Command::id(image).filter(|id| id.member == Lineage::SLOT)?;
         match Command::decode(image).ok()?.body {
             Body::Publish(attributes) | Body::NewHistory(attributes, _) => {
@@ -147,7 +147,7 @@ impl Lineage {
     }
 
     /// Returns whether the two logs are known to have started from different stores.
-    pub fn began_otherwise(&self, other: &Lineage) -> bool {
+    pub(crate) fn began_otherwise(&self, other: &Lineage) -> bool {
         self.origin != 0 && other.origin != 0 && self.origin != other.origin
     }
 }

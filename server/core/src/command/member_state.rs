@@ -51,7 +51,7 @@ impl DigestReport {
     }
 
     /// Returns whether this is a no-op made by [`DigestReport::filler`].
-    pub fn is_filler(&self) -> bool {
+    pub(crate) fn is_filler(&self) -> bool {
         self.index == 0
     }
 

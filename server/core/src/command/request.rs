@@ -93,7 +93,7 @@ pub struct PutRequest {
 
 impl PutRequest {
     /// Returns whether the put or its response needs the key's previous record.
-    pub fn needs_previous(&self) -> bool {
+    pub(crate) fn needs_previous(&self) -> bool {
         self.prev_kv || self.ignore_value || self.ignore_lease
     }
 }

@@ -25,7 +25,7 @@ pub(super) struct Arbiter {
 impl Core {
     /// Records the kind of this member or of a peer. `None` means a peer that has not announced one, such as one that
     /// runs an earlier release. Such a peer counts as a data member, and gets no `Durable` or `Held` messages.
-    pub fn set_kind(&mut self, id: NodeId, kind: Option<MemberKind>) {
+    pub(crate) fn set_kind(&mut self, id: NodeId, kind: Option<MemberKind>) {
         match kind {
             Some(kind) => self.kinds.insert(id, kind),
             None => self.kinds.remove(&id),
@@ -44,7 +44,7 @@ impl Core {
     }
 
     /// Returns how much of the log the data members hold, as far as this arbiter knows.
-    pub fn held_by_data_members(&self) -> Held {
+    pub(crate) fn held_by_data_members(&self) -> Held {
         self.count_held().unwrap_or(self.arbiter.held)
     }
 

@@ -260,7 +260,7 @@ impl Core {
     }
 
     /// Returns the first index of the in-memory log.
-    pub fn first_index(&self) -> Index {
+    pub(crate) fn first_index(&self) -> Index {
         self.log.first_index()
     }
 
@@ -270,7 +270,7 @@ impl Core {
     }
 
     /// Returns the term of the entry at `index`, or `None` if `index` is outside the in-memory log.
-    pub fn term_at(&self, index: Index) -> Option<Term> {
+    pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
         self.log.term_at(index)
     }
 }

@@ -17,7 +17,7 @@ use crate::{planted, probe};
 
 impl Core {
     /// Sets whether this member, as the leader, lets followers commit. Off in a new core.
-    pub fn allow_follower_commit(&mut self, is_allowed: bool) {
+    pub(crate) fn allow_follower_commit(&mut self, is_allowed: bool) {
         self.allows_follower_commit = is_allowed;
     }
 

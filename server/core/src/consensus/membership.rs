@@ -100,7 +100,7 @@ impl Membership {
 
 impl Core {
     /// Returns whether this member is the leader and would accept a membership change now.
-    pub fn may_change_membership(&self) -> bool {
+    pub(crate) fn may_change_membership(&self) -> bool {
         match &self.role_state {
             RoleState::Leader(leader) => {
                 let is_busy =
@@ -118,7 +118,7 @@ impl Core {
     ///
     /// # Errors
     /// If this member is not the leader, is transferring leadership, or has not fully applied the previous change.
-    pub fn propose_membership(
+    pub(crate) fn propose_membership(
         &mut self,
         membership: Membership,
         command: Bytes,

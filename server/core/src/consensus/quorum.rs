@@ -23,7 +23,7 @@ impl Membership {
     }
 
     /// Returns the IDs of all voters, outgoing voters and learners, in ascending order.
-    pub fn everyone(&self) -> Vec<NodeId> {
+    pub(crate) fn everyone(&self) -> Vec<NodeId> {
         let mut all = [&self.voters[..], &self.outgoing[..], &self.learners[..]].concat();
         all.sort_unstable();
         all.dedup();

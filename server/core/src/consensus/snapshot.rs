@@ -15,7 +15,7 @@ impl Core {
     ///
     /// Considers the followers for which `is_waited_for` is true, and those that are receiving a snapshot. Returns
     /// `Index::MAX` if there are none, or if this member is not the leader.
-    pub fn held_by_all(&self, is_waited_for: impl Fn(NodeId) -> bool) -> Index {
+    pub(crate) fn held_by_all(&self, is_waited_for: impl Fn(NodeId) -> bool) -> Index {
         let RoleState::Leader(leader) = &self.role_state else { return Index::MAX };
         let mut held = Index::MAX;
         for (id, follower) in &leader.progress {
@@ -35,12 +35,12 @@ impl Core {
     }
 
     /// Returns the memory used by the log, in bytes.
-    pub fn log_bytes(&self) -> usize {
+    pub(crate) fn log_bytes(&self) -> usize {
         self.log.bytes()
     }
 
     /// Returns the lowest index such that the entries after it use at most `bytes_max` bytes of memory.
-    pub fn place_of_tail(&self, bytes_max: usize) -> Index {
+    pub(crate) fn place_of_tail(&self, bytes_max: usize) -> Index {
         self.log.place_of_tail(bytes_max)
     }
 

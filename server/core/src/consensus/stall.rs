@@ -86,7 +86,7 @@ impl Core {
     }
 
     /// Returns whether the state machine has had entries to apply for an election timeout without making progress.
-    pub fn state_hangs(&self) -> bool {
+    pub(crate) fn state_hangs(&self) -> bool {
         self.stall.idle_ticks >= self.config.election_timeout_ticks
     }
 
@@ -99,7 +99,7 @@ impl Core {
     ///
     /// Does nothing unless this member is the leader and the target has every committed entry. Makes at most one
     /// attempt per three election timeouts, because the other members may be stalled too.
-    pub fn step_aside(&mut self) {
+    pub(crate) fn step_aside(&mut self) {
         let is_in_step = |to: &NodeId| self.matched(*to) >= Some(self.log.commit());
         let Some(to) = self.heir().filter(is_in_step) else { return };
         if self.stall.cooldown_ticks == 0 && !self.hands_over() && self.transfer(to).is_ok() {
@@ -135,7 +135,7 @@ impl Core {
     }
 
     /// Returns whether storage has spent an election timeout or more on a single batch.
-    pub fn storage_hangs(&self) -> bool {
+    pub(crate) fn storage_hangs(&self) -> bool {
         self.stall.ticks >= self.config.election_timeout_ticks
     }
 

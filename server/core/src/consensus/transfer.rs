@@ -54,7 +54,7 @@ impl Core {
     }
 
     /// Returns whether this member is the leader and is transferring leadership.
-    pub fn hands_over(&self) -> bool {
+    pub(crate) fn hands_over(&self) -> bool {
         matches!(&self.role_state, RoleState::Leader(leader) if leader.transfer.is_some())
     }
 

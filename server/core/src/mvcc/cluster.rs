@@ -32,7 +32,7 @@ impl Cluster {
     }
 
     /// Returns the revisions that the latest restore or force has skipped. A discarded history may have used them.
-    pub fn revision_gap(&self) -> std::ops::Range<i64> {
+    pub(crate) fn revision_gap(&self) -> std::ops::Range<i64> {
         RevisionSkip::gap_among(&self.published)
     }
 

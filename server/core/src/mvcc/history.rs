@@ -52,7 +52,7 @@ impl Store {
     }
 
     /// Like [`Store::events`] for a single key, but visits only that key's changes.
-    pub fn events_of_key(
+    pub(crate) fn events_of_key(
         &self,
         key: &[u8],
         readers: &mut dyn HistorySink,

@@ -86,7 +86,7 @@ impl Cluster {
     }
 
     /// Checks only that enough voters have started to add or remove a voter safely.
-    pub fn check_begun(&self, change: &MemberChange) -> Result<(), Rejected> {
+    pub(crate) fn check_begun(&self, change: &MemberChange) -> Result<(), Rejected> {
         let members = self.members.or(&change.founders);
         let is_learner = |id: &u64| members.get(id).is_some_and(|member| member.is_learner);
         match &change.kind {

@@ -12,7 +12,7 @@ impl Store {
     ///
     /// # Errors
     /// If the file cannot be read.
-    pub fn is_file_whole(
+    pub(crate) fn is_file_whole(
         &self,
         last: Option<Revision>,
         upto: Option<Revision>,

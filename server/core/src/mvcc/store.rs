@@ -101,7 +101,7 @@ impl Store {
 
     /// Sets whether events must include `prev_kv` even if that needs a disk read; initially true. If false,
     /// overwriting or deleting an uncached key does not wait for the disk.
-    pub fn want_previous(&self, is_wanted: bool) {
+    pub(crate) fn want_previous(&self, is_wanted: bool) {
         self.wants_previous.store(is_wanted, Ordering::Relaxed);
     }
 
@@ -120,7 +120,8 @@ impl Store {
     }
 
     /// Returns the last applied log entry whose effects are durable in the state file.
-    pub fn durable_applied(&self) -> AppliedMark {
+    #[cfg(test)]
+    pub(crate) fn durable_applied(&self) -> AppliedMark {
         self.memory_even_if_failed().durable
     }
 
@@ -195,7 +196,7 @@ impl Store {
     }
 
     /// Returns the most recent log index that has a state digest, and that digest.
-    pub fn newest_digest(&self) -> Option<(u64, u64)> {
+    pub(crate) fn newest_digest(&self) -> Option<(u64, u64)> {
         self.shown.fact(|facts| facts.checkpoints.newest())
     }
 

@@ -204,7 +204,7 @@ impl Handle {
     }
 
     /// Returns whether this member has space for writes: there is no NOSPACE alarm, and the disk is not full.
-    pub fn has_space(&self) -> bool {
+    pub(crate) fn has_space(&self) -> bool {
         self.store().cluster().alarms.is_empty() && self.0.ballast.is_held()
     }
 

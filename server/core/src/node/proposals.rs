@@ -130,7 +130,7 @@ impl Proposals {
     }
 
     /// Handles a broken connection to `to`. If `to` is the leader, all proposals in flight are resubmitted.
-    pub fn link_broke(&mut self, to: NodeId) {
+    pub(crate) fn link_broke(&mut self, to: NodeId) {
         if planted!("proposals_lost_on_reset") {
             return;
         }
@@ -184,7 +184,7 @@ impl Proposals {
 
     /// Fails the proposals that an installed snapshot already covers (`is_past`) with a timeout, because their results
     /// are unknown here.
-    pub fn jumped(&mut self, is_past: impl Fn(ProposalId) -> bool) {
+    pub(crate) fn jumped(&mut self, is_past: impl Fn(ProposalId) -> bool) {
         let past: Vec<u64> = self
             .waiting
             .values()

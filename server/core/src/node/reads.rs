@@ -135,7 +135,7 @@ impl Reads {
 
     /// Requeues the reads whose read index exceeds `commit`, after a change of leader. The index may be that of an entry
     /// that never commits.
-    pub fn retry_above(&mut self, commit: Index) {
+    pub(crate) fn retry_above(&mut self, commit: Index) {
         let open = self.confirmed.extract_if(.., |(index, _)| *index > commit);
         self.next.extend(open.flat_map(|(_, waiters)| waiters));
     }

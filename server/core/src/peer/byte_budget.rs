@@ -33,7 +33,7 @@ impl BytePermit {
     }
 
     /// Releases any bytes held beyond `bytes_max`.
-    pub fn shrink_to(&mut self, bytes_max: usize) {
+    pub(crate) fn shrink_to(&mut self, bytes_max: usize) {
         drop(self.0.split(self.bytes().saturating_sub(bytes_max)));
     }
 }

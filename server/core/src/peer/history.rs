@@ -79,7 +79,7 @@ impl History {
 
     /// Returns whether this log has a committed entry from a later term than any in `other`. If so, what that member
     /// remembers about its peers is stale.
-    pub fn is_ahead_of(&self, other: &History) -> bool {
+    pub(crate) fn is_ahead_of(&self, other: &History) -> bool {
         self.committed_tenures().any(|tenure| tenure.term > other.last.term)
             && !self.is_forked_from(other)
     }

@@ -180,7 +180,7 @@ impl Peers {
 
     /// Connects back to an unknown member at the URL it advertised on its own stream. It may have joined while this
     /// member was down, and may be the leader by now. With `needs_tls`, a plaintext URL is ignored.
-    pub fn call_back(&self, to: NodeId, traffic: &Traffic, needs_tls: bool) {
+    pub(crate) fn call_back(&self, to: NodeId, traffic: &Traffic, needs_tls: bool) {
         if self.0.links.get(to).is_none()
             && let Some(url) = traffic.with(to).own_url().filter(|url| !needs_tls || is_secure(url))
             && let Some(addr) = reach(&*self.0.platform.net, &[url])
@@ -205,7 +205,7 @@ impl Peers {
     }
 
     /// Returns whether the proposal outbox for `to` has capacity for `bytes` more bytes.
-    pub fn takes_proposal(&self, to: NodeId, bytes: usize) -> bool {
+    pub(crate) fn takes_proposal(&self, to: NodeId, bytes: usize) -> bool {
         self.0.links.get(to).is_some_and(|link| link.proposals.has_capacity(bytes))
     }
 
@@ -240,7 +240,7 @@ impl Peers {
     }
 
     /// Sends a snapshot on a dedicated connection. Returns `true` once the peer has installed it.
-    pub async fn send_snapshot(
+    pub(crate) async fn send_snapshot(
         &self,
         to: NodeId,
         term: Term,

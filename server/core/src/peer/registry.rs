@@ -115,7 +115,7 @@ impl PeerRegistry {
     }
 
     /// Returns the latest incarnation and boot count known for `member`; incarnation 0 if it is unknown.
-    pub fn life_of(&self, member: NodeId) -> BootId {
+    pub(crate) fn life_of(&self, member: NodeId) -> BootId {
         let latest = self.known().record(member).life();
         latest.or_else(|| self.acquaintances.life_of(member)).unwrap_or_default()
     }

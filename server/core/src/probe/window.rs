@@ -4,7 +4,6 @@
 //! request. A normal build contains none of this.
 
 /// Marks the moment between a read and the action that relies on it: `window!("window after read index")`.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! window {
     ($name:literal) => {

@@ -155,7 +155,7 @@ impl PendingReads {
 
 impl Hub {
     /// Returns whether any unsynced watcher's stream can accept more events.
-    pub fn needs_sync(&self) -> bool {
+    pub(crate) fn needs_sync(&self) -> bool {
         self.unsynced.iter().any(|name| self.streams[&name.0].has_capacity(&self.limits))
     }
 

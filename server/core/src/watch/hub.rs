@@ -92,7 +92,7 @@ impl Hub {
     }
 
     /// Returns whether any watcher requested `prev_kv`.
-    pub fn wants_previous(&self) -> bool {
+    pub(crate) fn wants_previous(&self) -> bool {
         self.want_previous > 0
     }
 
@@ -217,7 +217,7 @@ impl Hub {
     }
 
     /// Sends a periodic progress notification to each watcher that enabled them and was idle since the last round.
-    pub fn progress_round(&mut self) {
+    pub(crate) fn progress_round(&mut self) {
         if planted!("no_periodic_progress") {
             return;
         }

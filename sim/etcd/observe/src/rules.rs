@@ -93,7 +93,6 @@ impl Rules {
     }
 
     /// Stores the keys of that state, so that a mismatch can name one.
-    #[doc(hidden)]
     pub fn state_keys(&mut self, keys: mettle_platform::hook::KeyDigests) {
         self.history.state_keys = Some(keys);
     }
@@ -201,7 +200,7 @@ impl Rules {
     }
 
     /// Returns the leader of the highest term so far. It may have stepped down or crashed since.
-    pub fn leader_now(&self) -> Option<Member> {
+    pub(crate) fn leader_now(&self) -> Option<Member> {
         self.history.leader_of.last_key_value().map(|(_, member)| *member)
     }
 

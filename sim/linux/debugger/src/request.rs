@@ -13,7 +13,6 @@ const NAME_BYTES_MAX: usize = 64;
 
 /// A process of a node: `m2`, `m2:postgres` or `m2:17`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Target {
     pub node: u8,
     /// The name of its executable, or its id. Without one, it is the node's busiest process.

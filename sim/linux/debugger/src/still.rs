@@ -11,7 +11,6 @@ const OUTPUT_LINES_MAX: usize = 8;
 const LINE_CHARS_MAX: usize = 200;
 
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct NodeStill {
     pub name: String,
     /// Its processes, threads and stacks. Empty if it is down.

@@ -139,7 +139,6 @@ impl Command {
     }
 
     /// Preempts threads in the [counting loops](Notice::CountingLoop) that equal runs have met, and ends at a new one.
-    #[doc(hidden)]
     pub fn counting_loops(mut self, loops: Vec<[u64; 2]>) -> Command {
         self.tolerance.loops = Some(loops);
         self

@@ -8,6 +8,6 @@ pub(crate) fn describe(failure: Failure) -> String {
     match failure {
         Failure::Errno(code) => io::Error::from_raw_os_error(code).to_string(),
         Failure::Escape(reason) => reason,
-        _ => "unknown kind of failure".to_owned(),
+        Failure::Restart => "the call must be restarted".to_owned(),
     }
 }

@@ -19,7 +19,6 @@ const CHUNK_BYTES: u64 = 1 << 20;
 
 /// A real file that a run depends on. A directory that it has listed has a slash at the end, and its names as contents.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct RealFile {
     pub path: PathBuf,
     /// The XXH3-128 of its contents in hex, as `xxhsum -H2` prints it.

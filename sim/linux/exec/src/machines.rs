@@ -52,7 +52,6 @@ impl Machines {
     }
 
     /// Gives access to the holds of threads.
-    #[doc(hidden)]
     pub fn holds<T>(&self, access: impl FnOnce(&mut Holds) -> T) -> T {
         access(&mut self.kernel.lock().holds)
     }

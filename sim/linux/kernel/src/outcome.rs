@@ -2,7 +2,6 @@
 
 /// Something that a simulated process does, at which a fault can aim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Event {
     /// A write is in the page cache.
     FileWritten,
@@ -22,7 +21,6 @@ pub enum Event {
 
 /// What a traced process has to say, besides its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Notice<'a> {
     /// A line of standard output, from a process that reads requests.
     Answer(&'a str),
@@ -35,25 +33,19 @@ pub enum Notice<'a> {
     /// A thread has exceeded its limit for a computation, which ends the run. These are its number and its count of stops.
     Stuck([u64; 2]),
     /// An `open` has failed with EIO or ENOSPC.
-    #[doc(hidden)]
     FailedOpen,
     /// A process with this name has run beside the first of its host for a while, and has exited with an error.
-    #[doc(hidden)]
     SidecarFailed(&'a str),
     /// A process that was started on a running host has ended. These are its id and its status.
-    #[doc(hidden)]
     VisitorEnded(usize, ExitStatus),
     /// A thread waits in a loop that counts its turns, which ends the run. These are an address in it, and the code there.
-    #[doc(hidden)]
     CountingLoop([u64; 2]),
     /// It has synced the file at this path, which is not on the disk.
-    #[doc(hidden)]
     SyncedInMemory(&'a str),
 }
 
 /// How a process ended, as its parent would see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ExitStatus {
     /// Its main function returned.
     Returned,

@@ -20,7 +20,6 @@ pub(crate) const ABORTED: &str = "the process aborted";
 
 impl Exit {
     /// Returns whether SIGABRT has ended the process.
-    #[doc(hidden)]
     pub fn is_abort(&self) -> bool {
         matches!(self, Exit::Panicked(message, _) if message.starts_with(ABORTED))
     }

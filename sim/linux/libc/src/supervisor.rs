@@ -20,7 +20,6 @@ const BUSY_SAMPLES: u32 = 100;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The rules for a slow run.
-#[doc(hidden)]
 pub struct RealTimeLimit {
     /// The time after which the run ends.
     pub limit: Duration,

@@ -123,13 +123,11 @@ impl World {
     }
 
     /// Preempts commands in the counting loops that equal runs have met, and ends the run at a new one.
-    #[doc(hidden)]
     pub fn watch_counting_loops(&self, loops: Vec<[u64; 2]>) {
         *backend::locked(&backend::LOOPS) = Some(loops);
     }
 
     /// Gives access to the holds of threads. `access` must not call the world.
-    #[doc(hidden)]
     pub fn holds<T>(&self, access: impl FnOnce(&mut Holds) -> T) -> T {
         access(&mut backend::lock().holds)
     }
@@ -183,7 +181,6 @@ impl World {
 
     /// Starts a further program on `host`, with the mounts and files of its first process. Returns its id, which
     /// [`Notice::VisitorEnded`] repeats, or `None` unless that first process is a command or isolated.
-    #[doc(hidden)]
     pub fn start_visitor(
         &self,
         host: Host,
@@ -193,7 +190,6 @@ impl World {
     }
 
     /// Kills a [visitor](World::start_visitor) that still runs.
-    #[doc(hidden)]
     pub fn kill_visitor(&self, id: usize) {
         in_kernel(|sys| sys.signal_process(id, libc::SIGKILL)).expect("SIGKILL stops no process");
     }
@@ -206,7 +202,6 @@ impl World {
     }
 
     /// Returns whether the process on `host` runs, and has read all its requests.
-    #[doc(hidden)]
     pub fn has_read_all_requests(&self, host: Host) -> bool {
         in_kernel(|sys| sys.running_on(host).is_some_and(|id| sys.has_read_all_requests(id)))
     }
@@ -295,7 +290,6 @@ impl World {
     }
 
     /// Describes the traced processes of `host`, its sockets and its unsynced files. The run should end afterwards.
-    #[doc(hidden)]
     pub fn describe(&self, host: Host) -> NodeStill {
         let leader = traced_leader(host);
         let unsynced = host.member().map(|member| self.disk.with(member, Volume::list_unsynced));
@@ -308,7 +302,6 @@ impl World {
     }
 
     /// Writes a core file of a traced process, and returns the lines that tell how to open it.
-    #[doc(hidden)]
     pub fn write_core(&self, target: Target, path: PathBuf) -> Result<Vec<String>, String> {
         let leader = traced_leader(target.host()).ok_or_else(|| target.absence())?;
         traced::write_core(leader, target, path)

@@ -11,7 +11,6 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// A failure of the simulation. It must never become the result of a guest's call.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// The machine refuses to trace a child, or to fix its addresses.
     #[error(
@@ -67,7 +66,6 @@ impl From<Errno> for Error {
 /// The guest could not access this memory itself: EFAULT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("bad address")]
-#[non_exhaustive]
 pub struct BadAddress;
 
 impl From<BadAddress> for Error {

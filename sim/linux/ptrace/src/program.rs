@@ -19,7 +19,6 @@ pub(crate) const DAMAGED: &str = "it is a damaged ELF file, or not an executable
 
 /// An executable, and everything that it can observe at its start.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Program {
     /// The real file. The guest never sees this path, and `PATH` is not searched.
     pub path: PathBuf,

@@ -56,7 +56,7 @@ pub fn between(from: Member, to: Member) -> Direction {
 }
 
 /// Returns the links from each target member to every other member, including other targets.
-pub fn to_all_peers(resolved: &ResolvedTarget, members: u32) -> Vec<Direction> {
+pub(crate) fn to_all_peers(resolved: &ResolvedTarget, members: u32) -> Vec<Direction> {
     let group = resolved.group.iter();
     group
         .flat_map(|a| Member::all(members).filter(move |b| b != a).map(|b| between(*a, b)))
@@ -74,7 +74,11 @@ pub fn to_clients(run: &impl Run, resolved: &ResolvedTarget) -> Vec<Direction> {
 }
 
 /// Returns the links that a link fault affects: the named link, or all links of a group in both directions.
-pub fn aimed_at(run: &impl Run, resolved: &ResolvedTarget, whose: Between) -> Vec<Direction> {
+pub(crate) fn aimed_at(
+    run: &impl Run,
+    resolved: &ResolvedTarget,
+    whose: Between,
+) -> Vec<Direction> {
     if resolved.link {
         return across(resolved);
     }

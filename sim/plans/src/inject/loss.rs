@@ -10,7 +10,7 @@ use crate::member::Member;
 use mettle_world::sabotaged;
 
 /// Maximum time that a power loss waits for the disk to have unsynced data (ns).
-pub const WAIT_MAX_NS: u64 = 200_000_000;
+pub(crate) const WAIT_MAX_NS: u64 = 200_000_000;
 /// Polling interval during that wait, well below the duration of an fsync (ns).
 pub const POLL_NS: u64 = 200_000;
 

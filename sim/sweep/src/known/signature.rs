@@ -138,7 +138,6 @@ impl Signature {
 
 /// What a known bug has made wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Extent {
     /// Only what the violation cites.
     Violation,

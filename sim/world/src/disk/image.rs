@@ -212,7 +212,7 @@ impl Volume {
     }
 
     /// Flushes both page caches, then swaps the contents of the two disks.
-    pub fn swap_contents(&mut self, now_ns: u64, other: &mut Volume) {
+    pub(crate) fn swap_contents(&mut self, now_ns: u64, other: &mut Volume) {
         let (mine, theirs) = (self.flushed_image(now_ns), other.flushed_image(now_ns));
         self.roll_back(now_ns, &theirs);
         other.roll_back(now_ns, &mine);

@@ -5,7 +5,6 @@ use crate::clock::WALL_START_NS;
 
 /// The permissions and the owner of a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Access {
     /// The low twelve bits of the mode.
     pub mode: u32,
@@ -29,7 +28,6 @@ impl Default for Access {
 
 /// The timestamps of a file, in nanoseconds since the Unix epoch. A power loss does not undo them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Times {
     /// The last read, as with `relatime`.
     pub accessed: i128,
@@ -79,7 +77,6 @@ pub(super) struct Inode {
 
 /// What `stat` reports.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Metadata {
     /// The `S_IFMT` bits of the mode.
     pub kind: u32,

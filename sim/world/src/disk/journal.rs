@@ -25,7 +25,6 @@ const WRITEBACK_NS: u64 = 30_000_000_000;
 /// What a file system guarantees at a power loss.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[non_exhaustive]
 pub enum Profile {
     /// Data is durable once its file is synced, and a name once its directory is.
     #[default]

@@ -27,7 +27,6 @@ impl Name {
     }
 
     /// Returns what [`Name::new`] was given.
-    #[doc(hidden)]
     pub fn parts(&self) -> (FileId, Vec<u8>) {
         (self.directory, decode(&self.text))
     }

@@ -18,7 +18,6 @@ const SET_GROUP: u32 = 0o2000;
 
 /// What [`Volume::create_at`] creates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum NewFile<'a> {
     /// A regular file.
     Regular,
@@ -35,7 +34,6 @@ pub enum NewFile<'a> {
 
 /// One entry of a directory listing.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Listed {
     /// Its place in the listing, which other entries do not affect.
     pub position: u64,

@@ -12,7 +12,6 @@ use super::{PAGE, SECTOR};
 
 /// What [`Volume::fallocate`] does to a range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Fallocate {
     /// Reserves its space, so that writes to it succeed on a full disk.
     Reserve {

@@ -27,7 +27,6 @@ fn unsynced_bytes(contents: &FileContents, now_ns: u64) -> u64 {
 
 impl Volume {
     /// Returns a line for each file or directory whose contents or name a power loss at `now_ns` could change.
-    #[doc(hidden)]
     pub fn list_unsynced(&mut self, now_ns: u64) -> Vec<String> {
         self.collect_all_stores(now_ns);
         self.settle(now_ns);

@@ -302,7 +302,7 @@ impl Volume {
     }
 
     /// Takes the pending wakers. The caller must wake them after releasing the disk's mutex.
-    pub fn take_wakes(&mut self) -> Vec<Waker> {
+    pub(crate) fn take_wakes(&mut self) -> Vec<Waker> {
         std::mem::take(&mut self.wakes)
     }
 

@@ -80,7 +80,6 @@ struct State {
     lines: Vec<Line>,
     /// If present, it retains the events instead of `lines`.
     packed: Option<Packed>,
-    lines_dropped: u64,
     recent: VecDeque<Line>,
     listing: Option<Listing>,
     stop: Option<Stop>,
@@ -114,7 +113,6 @@ impl Trace {
             events: 0,
             lines: Vec::new(),
             packed: None,
-            lines_dropped: 0,
             recent: VecDeque::with_capacity(RECENT),
             listing: list.map(Listing::new),
             stop,
@@ -231,12 +229,11 @@ impl Trace {
         }
         if state.keep.wants(line.kind) {
             if let Some(packed) = &mut state.packed {
-                let is_kept = packed.count < LINES_MAX && packed.push(&line);
-                state.lines_dropped += u64::from(!is_kept);
+                if packed.count < LINES_MAX {
+                    packed.push(&line);
+                }
             } else if state.lines.len() < LINES_MAX {
                 state.lines.push(line.clone());
-            } else {
-                state.lines_dropped += 1;
             }
         }
         if state.recent.len() == RECENT {
@@ -271,11 +268,6 @@ impl Trace {
         let mut lines = std::mem::take(&mut state.lines);
         lines.extend(state.packed.iter_mut().flat_map(Packed::take));
         lines
-    }
-
-    /// Returns the number of events that were not retained because the limit was reached.
-    pub fn lines_dropped(&self) -> u64 {
-        self.state().lines_dropped
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

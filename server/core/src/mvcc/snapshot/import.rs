@@ -78,7 +78,7 @@ impl Import {
     }
 
     /// Returns whether a record has arrived, which means that all metadata sections are complete.
-    pub fn has_records(&self) -> bool {
+    pub(crate) fn has_records(&self) -> bool {
         self.records > 0
     }
 

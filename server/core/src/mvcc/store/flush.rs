@@ -20,22 +20,22 @@ impl Store {
     }
 
     /// Returns whether the write buffer is large enough (1/16 of its limit) to be written in the background.
-    pub fn has_much_unstored(&self) -> bool {
+    pub(crate) fn has_much_unstored(&self) -> bool {
         self.shown.fact(|facts| facts.unstored_bytes) > self.limits.unstored_bytes / 16
     }
 
     /// Writes buffered changes to the backend without an fsync, and runs one compaction step.
-    pub fn store_some(&self) -> Result<(), StoreError> {
+    pub(crate) fn store_some(&self) -> Result<(), StoreError> {
         self.write_back(false).map(|_| ())
     }
 
     /// Returns whether the file has space that [`Store::tidy`] can reclaim.
-    pub fn is_untidy(&self) -> bool {
+    pub(crate) fn is_untidy(&self) -> bool {
         self.storage.parts().is_some_and(Parts::is_untidy)
     }
 
     /// Makes the next flush leave a file that earlier releases can open.
-    pub fn consolidate(&self) -> Result<(), StoreError> {
+    pub(crate) fn consolidate(&self) -> Result<(), StoreError> {
         self.with_parts(|parts| {
             parts.consolidate();
             Ok(())

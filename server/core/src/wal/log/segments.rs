@@ -42,7 +42,7 @@ impl Wal {
 
     /// Starts a new segment early if the active one cannot fit two more syncs the size of the last one. Call it when
     /// the writer is idle, so that a later append does not have to wait for the roll.
-    pub async fn roll_ahead(&mut self) -> Result<(), WalError> {
+    pub(crate) async fn roll_ahead(&mut self) -> Result<(), WalError> {
         self.check_not_poisoned()?;
         let size = self.options.segment_bytes;
         let rest = size.saturating_sub(next_page(self.written));

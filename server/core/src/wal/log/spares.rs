@@ -24,7 +24,7 @@ impl Wal {
     ///
     /// Returns whether all recycled segments are gone. If not, the caller should compact the log and call this again.
     /// No sweep may be in progress.
-    pub async fn stop_recycling(&mut self) -> Result<bool, WalError> {
+    pub(crate) async fn stop_recycling(&mut self) -> Result<bool, WalError> {
         assert!(
             !self.is_sweeping(),
             "cannot stop recycling while a sweep may still create a spare"
@@ -58,14 +58,14 @@ impl Wal {
         self.spares_max = 0;
     }
     /// Enables segment recycling again after [`Wal::stop_recycling`].
-    pub fn resume_recycling(&mut self) {
+    pub(crate) fn resume_recycling(&mut self) {
         self.spares_max = self.options.spare_segments;
     }
 
     /// Deletes all spare files to free disk space. A spare that reappears after a power loss is deleted at startup.
     ///
     /// A sweep in progress may create another spare, so the caller should finish it first.
-    pub async fn remove_spares(&mut self) -> Result<(), WalError> {
+    pub(crate) async fn remove_spares(&mut self) -> Result<(), WalError> {
         self.check_not_poisoned()?;
         while let Some(Spare { path, .. }) = self.spares.pop() {
             let done = self.disk.remove(&path).await;

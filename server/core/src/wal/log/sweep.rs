@@ -118,17 +118,17 @@ impl Wal {
     }
 
     /// Returns whether a segment removal has been started with [`Wal::sweep`] and not yet completed.
-    pub fn is_sweeping(&self) -> bool {
+    pub(crate) fn is_sweeping(&self) -> bool {
         self.sweeps.is_in_progress
     }
 
     /// Returns whether appends must wait for the sweep in progress, so that obsolete segments cannot fill the disk.
-    pub fn outruns_sweeps(&self) -> bool {
+    pub(crate) fn outruns_sweeps(&self) -> bool {
         self.sweeps.is_in_progress && self.sweeps.behind > BEHIND_MAX
     }
 
     /// Runs one [`Wal::sweep`] to completion, without concurrent appends. Returns whether a segment was removed.
-    pub async fn remove_oldest(&mut self, has_space: bool) -> Result<bool, WalError> {
+    pub(crate) async fn remove_oldest(&mut self, has_space: bool) -> Result<bool, WalError> {
         let Some(sweep) = self.sweep(has_space)? else { return Ok(false) };
         let swept = sweep.run().await;
         self.swept(swept)?;

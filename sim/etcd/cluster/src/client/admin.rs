@@ -96,7 +96,7 @@ impl Client {
     }
 
     /// Looks up the id of `member` in the member list served by `at`.
-    pub async fn listed_id(
+    pub(crate) async fn listed_id(
         &self,
         at: Member,
         member: Member,
@@ -229,7 +229,7 @@ impl Client {
 
     /// Sends a transaction with a put in a branch that never runs: it is subject to the quota but changes nothing.
     #[cfg(madsim)]
-    pub async fn put_in_vain(&self, at: Member, deadline_ns: u64) -> Result<(), Status> {
+    pub(crate) async fn put_in_vain(&self, at: Member, deadline_ns: u64) -> Result<(), Status> {
         let put = pb::PutRequest { key: "in vain".into(), ..pb::PutRequest::default() };
         let put = pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) };
         let txn = pb::TxnRequest { failure: vec![put], ..pb::TxnRequest::default() };
@@ -261,7 +261,7 @@ impl Client {
 
     /// Opens a gRPC health watch on `member` and returns its first response.
     #[cfg(madsim)]
-    pub async fn followed_health(
+    pub(crate) async fn followed_health(
         &self,
         member: Member,
         deadline_ns: u64,

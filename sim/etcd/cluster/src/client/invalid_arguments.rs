@@ -41,7 +41,7 @@ pub enum InvalidRequest {
 
 impl InvalidRequest {
     /// Returns whether the request becomes valid while a downgrade is enabled.
-    pub fn fits_a_downgrade(self) -> bool {
+    pub(crate) fn fits_a_downgrade(self) -> bool {
         matches!(self, InvalidRequest::NothingToCancel)
     }
 }
@@ -71,7 +71,7 @@ pub const WRONG: [(InvalidRequest, Code, &str); 11] = [
 
 impl Client {
     /// Sends the invalid request. Returns `Ok` if the member accepted it.
-    pub async fn ask_wrong(
+    pub(crate) async fn ask_wrong(
         &self,
         at: Member,
         wrong: InvalidRequest,

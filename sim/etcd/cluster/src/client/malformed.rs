@@ -88,7 +88,7 @@ impl MalformedRequest {
 
 impl Client {
     /// Sends the invalid request. Returns `Ok` if the member accepted it, which is a bug.
-    pub async fn ask_unfit(
+    pub(crate) async fn ask_unfit(
         &self,
         at: Member,
         unfit: MalformedRequest,

@@ -260,7 +260,7 @@ impl Client {
 
     /// Like [`Client::call`], but may abandon the call in flight as `patience` specifies. An abandoned call has an
     /// unknown outcome.
-    pub async fn call_for(
+    pub(crate) async fn call_for(
         &mut self,
         member: Member,
         request: Request,

@@ -33,7 +33,7 @@ pub enum Form {
 
 impl Client {
     /// Sends a `form` request and returns the revision in its response, or `None` if the response is not as expected.
-    pub async fn revision_in(
+    pub(crate) async fn revision_in(
         &self,
         form: Form,
         at: Member,

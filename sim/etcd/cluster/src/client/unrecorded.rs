@@ -33,7 +33,7 @@ impl Client {
     }
 
     /// Renews all `ids` on one stream. Returns the lease id and TTL of each response until the stream ends.
-    pub async fn renew_each(
+    pub(crate) async fn renew_each(
         &self,
         member: Member,
         ids: &[i64],
@@ -55,7 +55,7 @@ impl Client {
     }
 
     /// Opens a keep-alive stream with `hasleader` set, and sends no requests on it.
-    pub async fn idle_renewals(
+    pub(crate) async fn idle_renewals(
         &self,
         member: Member,
         deadline_ns: u64,
@@ -67,7 +67,7 @@ impl Client {
     }
 
     /// Returns whether `member` serves a serializable read with `hasleader` set.
-    pub async fn reads_with_leader(&self, member: Member, deadline_ns: u64) -> bool {
+    pub(crate) async fn reads_with_leader(&self, member: Member, deadline_ns: u64) -> bool {
         let get =
             pb::RangeRequest { key: "converge".into(), serializable: true, ..Default::default() };
         let asked = with_leader(timed(get, deadline_ns));

@@ -206,23 +206,14 @@ impl RunContext {
     }
 
     /// Returns whether members send watch progress notifications within a second or two. A real server takes minutes.
-    pub fn has_early_notices(&self) -> bool {
+    pub(crate) fn has_early_notices(&self) -> bool {
         self.capabilities().takes_plan_settings
     }
 
     /// Returns the time until which watchers stay connected (ns). It exceeds the longest converge phase, including the
     /// directed tests.
-    pub fn listens_until_ns(&self) -> u64 {
+    pub(crate) fn listens_until_ns(&self) -> u64 {
         self.spec.duration_ns + 4 * self.spec.converge_ns
-    }
-
-    /// Returns whether the plan damages a disk that stays in use. A member that an operator replaces gets a new disk.
-    #[cfg(madsim)]
-    pub fn plan_damages_disks(&self) -> bool {
-        self.spec
-            .faults
-            .iter()
-            .any(|it| it.fault.damages() && !matches!(it.fault, Fault::Operator(_)))
     }
 
     /// Returns whether faults have left no quorum of undamaged disks, as only an unrestricted plan allows.
@@ -254,12 +245,12 @@ impl RunContext {
     }
 
     /// Exempts members from the availability checks from `from_ns` until now, because of the current directed test.
-    pub fn exempt_since(&self, members: &[Member], from_ns: u64) {
+    pub(crate) fn exempt_since(&self, members: &[Member], from_ns: u64) {
         self.ledger.froze(members, from_ns, self.now_ns());
     }
 
     /// Counts one evaluation of a check that could have failed, for coverage reporting.
-    pub fn count_case(&self, rule: &'static str) {
+    pub(crate) fn count_case(&self, rule: &'static str) {
         self.recorder.looked(rule);
     }
 
@@ -277,7 +268,7 @@ impl RunContext {
     }
 
     /// Awaits a `MoveLeader` call. If it succeeds, checks that the transferee has been elected.
-    pub async fn check_transfer(
+    pub(crate) async fn check_transfer(
         &self,
         leader: Member,
         transferee: Member,
@@ -369,7 +360,7 @@ impl RunContext {
 
     /// Returns a client on a host that it shares with other clients of the same number. Unlike [`RunContext::client`],
     /// this does not reboot the host, which would close its connections.
-    pub fn client_beside(&self, number: ClientNumber) -> Client {
+    pub(crate) fn client_beside(&self, number: ClientNumber) -> Client {
         let mut shared = self.shared.lock().expect("no holder panics");
         shared.entry(number).or_insert_with(|| self.client(number)).beside()
     }

@@ -254,7 +254,7 @@ impl Cluster {
     }
 
     /// Starts a member after `delay`, unless it was started or taken down by a fault in the meantime.
-    pub fn boot_after(&self, number: Member, delay: Duration) {
+    pub(crate) fn boot_after(&self, number: Member, delay: Duration) {
         let boot_number = self.member(number).boot_number;
         let cluster = self.clone();
         tokio::spawn(async move {
@@ -283,18 +283,13 @@ impl Cluster {
     }
 
     /// Sets or clears the member's backend quota, from its next start on.
-    pub fn set_quota(&self, number: Member, bytes: Option<u64>) {
+    pub(crate) fn set_quota(&self, number: Member, bytes: Option<u64>) {
         self.member(number).settings.quota_bytes = bytes;
     }
 
     /// Selects the previous or the current server version, from the member's next start on.
-    pub fn set_program(&self, number: Member, is_earlier: bool) {
+    pub(crate) fn set_program(&self, number: Member, is_earlier: bool) {
         self.member(number).settings.is_downgraded = is_earlier;
-    }
-
-    /// Sets the member's flags, from its next start on.
-    pub fn set_command_line(&self, number: Member, flags: Flags) {
-        self.model().update(number, |it| it.flags = flags);
     }
 
     /// Registers a new member id for a member with the observer.

@@ -231,12 +231,12 @@ impl Cluster {
     }
 
     /// Forgets a fault whose damage is repaired: it explains no further exit. Does nothing for an unknown fault.
-    pub fn forget_disk_fault(&self, number: Member, fault: FaultId) {
+    pub(crate) fn forget_disk_fault(&self, number: Member, fault: FaultId) {
         self.member(number).disk_faults.remove(&fault);
     }
 
     /// Returns the files of a member that `fault` targets, if any.
-    pub fn targeted_files(&self, number: Member, fault: FaultId) -> Option<FileClass> {
+    pub(crate) fn targeted_files(&self, number: Member, fault: FaultId) -> Option<FileClass> {
         self.member(number).disk_faults.get(&fault).map(|(files, _)| *files)
     }
 

@@ -18,7 +18,6 @@ pub struct Database {
 
 /// One item of the replicated state.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum Fact {
     /// Whether the member with this id votes.
     Member(u64),
@@ -63,7 +62,6 @@ pub struct Effect {
 
 /// A value is `None` if the entry does not determine it.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Change {
     /// Leaves an existing fact as it is.
     Create(Option<String>),
@@ -74,7 +72,6 @@ pub enum Change {
 
 /// What may make the members refuse an entry when they apply it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Guard {
     None,
     /// Only authentication.

@@ -59,7 +59,6 @@ pub struct Place {
 }
 
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum WalRecord {
     /// The id of the member that owns the WAL.
     Identity(u64),
@@ -93,7 +92,6 @@ pub struct Entry {
 }
 
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Content {
     Write(Write),
     /// Adds or promotes the member with this id.

@@ -12,7 +12,6 @@ use crate::to_wire;
 
 /// A request that goes through the log. The tags are those of etcd's `InternalRaftRequest`.
 #[derive(Clone, PartialEq, prost::Oneof)]
-#[non_exhaustive]
 pub enum Write {
     #[prost(message, tag = "4")]
     Put(pb::PutRequest),

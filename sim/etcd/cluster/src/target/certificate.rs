@@ -18,7 +18,6 @@ pub fn with_root_certificates(net: Arc<dyn Net>, shares_port: bool) -> Arc<dyn N
 }
 
 /// Returns whether a workload or a scripted call may enable authentication.
-#[doc(hidden)]
 pub fn may_authenticate(plan: &Plan) -> bool {
     plan.traffic.access
         || plan.tape.as_ref().is_some_and(|tape| tape.steps.iter().any(Step::is_rpc))

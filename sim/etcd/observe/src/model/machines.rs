@@ -138,7 +138,7 @@ impl Model {
     }
 
     /// Returns each committed set of voters, with its start time (ns).
-    pub fn voter_history(&self) -> Vec<(u64, Vec<Member>)> {
+    pub(crate) fn voter_history(&self) -> Vec<(u64, Vec<Member>)> {
         self.state().voters.clone()
     }
 

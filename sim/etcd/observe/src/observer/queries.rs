@@ -207,7 +207,6 @@ impl Observer {
 
     /// Like [`Observer::began_since`]. But a member that starts a new WAL has no state to serve until a leader has
     /// sent it one, so this waits for the first entry that it applies.
-    #[doc(hidden)]
     pub fn caught_up_since(&self, member: Member, since_ns: u64) -> Option<u64> {
         let began_ns = self.began_since(member, since_ns)?;
         let mut state = self.state();

@@ -180,12 +180,7 @@ impl Observer {
         Some(self.state().spares.processes.get(&node)?.member)
     }
 
-    /// Returns when the process on a node last logged why it waits (ns).
-    pub fn spare_waited(&self, node: NodeId) -> Option<u64> {
-        Some(self.spare_explanation(node)?.0)
-    }
-
-    /// Like [`Observer::spare_waited`], with the message.
+    /// Returns when the process on a node last logged why it waits (ns), and the message.
     pub fn spare_explanation(&self, node: NodeId) -> Option<(u64, String)> {
         self.state().spares.processes.get(&node)?.explanation.clone()
     }

@@ -42,7 +42,6 @@ const CRASHES: [i32; 5] = [libc::SIGABRT, libc::SIGBUS, libc::SIGFPE, libc::SIGI
 
 /// The reason why a run cannot be trusted: a process did something that is not simulated, or could not be traced.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Escape {
     pub host: Host,
     /// What happened. It names the system call, if there was one.
@@ -141,14 +140,12 @@ impl Process {
     }
 
     /// Returns the thread that had the CPU last.
-    #[doc(hidden)]
     pub fn latest_thread(&self) -> ThreadId {
         self.latest
     }
 
     /// Starts another program on this host, which shares its files, mounts and callbacks. Only the path, arguments,
     /// environment and user of `command` apply. A notice reports its end, with the id that this returns.
-    #[doc(hidden)]
     pub fn visit(&mut self, command: Command) -> io::Result<ProcessId> {
         let mut program = command.program;
         let path = program.path.to_string_lossy().into_owned();

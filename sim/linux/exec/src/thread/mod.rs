@@ -140,7 +140,7 @@ impl<'a> Thread<'a> {
                 let delivery = self.sys.force_delivery(info);
                 self.deliver(delivery, None)?;
             }
-            stop => return Err(End::Escape(format!("unknown kind of stop: {stop:?}"))),
+            Stop::Goal => return Err(End::Escape("a stop at a goal that was not set".to_owned())),
         }
         self.deliver_pending(interrupted)
     }
@@ -238,10 +238,6 @@ impl<'a> Thread<'a> {
                 self.caller.traced.notify(Notice::Escape(&reason));
                 (-i64::from(libc::ENOSYS), None)
             }
-            Err(_) => {
-                let reason = unsupported::with_name(call.number, "unknown kind of failure");
-                return Err(End::Escape(reason));
-            }
         };
         if [libc::SYS_open, libc::SYS_openat, libc::SYS_creat].contains(&call.number)
             && matches!(-result as i32, libc::EIO | libc::ENOSPC)
@@ -277,7 +273,6 @@ impl<'a> Thread<'a> {
         let (action, [signal, _, code, _, a, b, c, d, ..], mask) = match delivery {
             Delivery::Fatal(signal) => return Err(End::Process(ExitStatus::Signal(signal))),
             Delivery::Handler(action, info, mask) => (action, info, saved_mask.unwrap_or(mask)),
-            _ => return Err(End::Escape("unknown kind of signal delivery".to_owned())),
         };
         let handler = Handler::new(
             action.handler.size() as u64,

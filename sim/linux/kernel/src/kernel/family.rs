@@ -81,7 +81,6 @@ impl Selection {
 
 impl Kernel {
     /// Adds a process without a parent to the host of the isolated process `leader`, as `docker exec` does.
-    #[doc(hidden)]
     pub fn add_visitor(&mut self, leader: ProcessId, user: u32) -> (ProcessId, ThreadId) {
         let Process { socket_owner, disk_incarnation, group, .. } = self.processes[leader];
         let task = self.processes[leader].isolation.as_ref().expect("it is isolated").task.clone();

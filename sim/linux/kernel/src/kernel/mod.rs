@@ -206,7 +206,6 @@ impl KernelLock {
 }
 
 /// Why a system call has no result.
-#[non_exhaustive]
 pub enum Failure {
     Errno(i32),
     /// A signal has interrupted the call. It is repeated if the handler has SA_RESTART, and otherwise gives EINTR.

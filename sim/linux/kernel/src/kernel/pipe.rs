@@ -125,7 +125,6 @@ impl Kernel {
     }
 
     /// Returns whether a process has read all that [`Kernel::send_request`] has sent to it.
-    #[doc(hidden)]
     pub fn has_read_all_requests(&mut self, process: ProcessId) -> bool {
         self.processes[process].input.is_some_and(|id| matches!(self.pipe_len(id), Ok(0)))
     }

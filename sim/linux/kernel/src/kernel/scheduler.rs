@@ -20,7 +20,6 @@ const PREEMPT_PPM: u32 = 60_000;
 
 /// What a thread waits for. A wakeup may be spurious, so the thread checks its condition again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Wait {
     /// The thread can run.
     Nothing,
@@ -48,7 +47,6 @@ pub enum Wait {
 
 /// When a wait times out.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub enum Deadline {
     Never,
     /// A simulated time (ns).

@@ -38,7 +38,6 @@ pub fn name(signal: i32) -> String {
 }
 
 #[derive(Clone, Copy)]
-#[non_exhaustive]
 pub struct Action {
     pub handler: Arg,
     pub flags: i32,
@@ -60,7 +59,6 @@ impl Action {
 }
 
 /// What a backend has to do about a signal.
-#[non_exhaustive]
 pub enum Delivery {
     /// Run the handler, and then restore this mask.
     Handler(Action, SignalInfo, u64),

@@ -41,7 +41,6 @@ fn remote<'a>() -> Option<&'a dyn Memory> {
 
 /// A system call that a simulated thread is making.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Call {
     pub number: c_long,
     pub args: [Arg; 6],

@@ -26,9 +26,6 @@ pub(super) fn call(thread: usize, call: Call) -> isize {
                 end_with_escape(sys, unsupported::with_name(call.number, &reason))
             }
             Err(Failure::Restart) => None,
-            Err(_) => {
-                end_with_escape(sys, unsupported::with_name(call.number, "unknown kind of failure"))
-            }
         };
         scheduler::account(sys);
         if !signal::deliver(sys) || result.is_some() {

@@ -27,7 +27,6 @@ pub(super) fn deliver(sys: &mut Sys) -> bool {
             None => return restarts,
             Some(Delivery::Fatal(signal)) => die_of(sys, signal),
             Some(Delivery::Handler(action, info, mask)) => (action, info, mask),
-            Some(_) => end_with_escape(sys, "unknown kind of signal delivery".to_owned()),
         };
         let [signal, _, _, _, sender, ..] = info;
         restarts &= action.flags & libc::SA_RESTART != 0;

@@ -41,7 +41,6 @@ const ADDRESS_END: u64 = (1 << 47) - raw::PAGE;
 
 /// A system call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Call {
     /// One of libc's `SYS_` constants.
     pub number: i64,
@@ -58,7 +57,6 @@ impl Call {
 
 /// Why a thread has stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Stop {
     /// It makes a system call, which fails with ENOSYS unless it gets another result.
     Call(Call),

@@ -30,7 +30,6 @@ const NESTING_MAX: usize = 64;
 
 /// The parts of a `sigaction` that shape the frame.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Handler {
     /// The function to call.
     pub address: u64,
@@ -49,7 +48,6 @@ impl Handler {
 
 /// The contents of a `siginfo_t`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct SignalInfo {
     /// The signal's number.
     pub signal: i32,

@@ -26,7 +26,6 @@ pub(super) const STACK: Range<u64> = ADDRESS_END - STACK_LEN..ADDRESS_END;
 
 /// What this machine can make deterministic.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
 pub struct Support {
     /// Whether `cpuid` can be trapped. If not, the code that a guest generates sees the real CPU.
     pub fixes_cpu: bool,

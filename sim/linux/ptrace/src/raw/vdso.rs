@@ -81,7 +81,6 @@ unsafe extern "C" {
 /// The time that a guest reads without a system call, through the vDSO or `rdtsc`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[repr(C)]
-#[non_exhaustive]
 pub struct Clock {
     /// The time since boot.
     pub monotonic_ns: u64,

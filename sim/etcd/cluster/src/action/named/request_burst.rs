@@ -12,7 +12,7 @@ use mettle_world::host::ClientNumber;
 use mettle_world::member::Member;
 use mettle_world::stream::Stream;
 
-use crate::action::admin_calls::{CallTarget, Caller, Case, Kind};
+use crate::action::admin_calls::{CallTarget, Caller, Case, MemberKind};
 use crate::action::registry::register;
 use crate::client::{Act, Client, Credentials, TimedAct, WatchSession};
 use crate::context::RunContext;
@@ -151,7 +151,7 @@ impl Burst<'_> {
         for ended in ended.into_iter().flatten() {
             let Case { at, ref target, .. } = ended.case;
             let is_steady =
-                target.kind == Kind::Unknown || !is_apart(other) && steady.contains(target);
+                target.kind == MemberKind::Unknown || !is_apart(other) && steady.contains(target);
             if is_steady && !is_apart(at) && model.open_epoch() == epoch {
                 caller.check(&ended, false);
             } else {

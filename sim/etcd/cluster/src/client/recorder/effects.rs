@@ -22,7 +22,7 @@ impl Recorder {
     }
 
     /// Returns whether `member` successfully served an operation or watch response that began at or after `from_ns`.
-    pub fn served_since(&self, member: Member, from_ns: u64) -> bool {
+    pub(crate) fn served_since(&self, member: Member, from_ns: u64) -> bool {
         if sabotaged!("every member has served again") {
             return true;
         }
@@ -53,7 +53,12 @@ impl Recorder {
     }
 
     /// Returns whether an operation sent to `member` during `time` took at least `least_ns`.
-    pub fn slow_between(&self, member: Member, time: RangeInclusive<u64>, least_ns: u64) -> bool {
+    pub(crate) fn slow_between(
+        &self,
+        member: Member,
+        time: RangeInclusive<u64>,
+        least_ns: u64,
+    ) -> bool {
         self.state().records.iter().any(|record| {
             record.member == u64::from(member)
                 && record.request.op().is_operation()
@@ -64,7 +69,7 @@ impl Recorder {
 
     /// Returns whether an operation sent to `member` between `from_ns` and `to_ns` has an unknown outcome, ignoring
     /// calls that the client abandoned on purpose.
-    pub fn unanswered_between(&self, member: Member, from_ns: u64, to_ns: u64) -> bool {
+    pub(crate) fn unanswered_between(&self, member: Member, from_ns: u64, to_ns: u64) -> bool {
         let state = self.state();
         state.records.iter().any(|record| {
             record.member == u64::from(member)

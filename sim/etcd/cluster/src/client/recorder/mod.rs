@@ -154,7 +154,7 @@ impl Recorder {
     }
 
     /// Like [`Recorder::process`], for a process that does not know which member serves it. Its records have member 0.
-    pub fn indirect_process(&self) -> u64 {
+    pub(crate) fn indirect_process(&self) -> u64 {
         let process = self.process();
         self.state().indirect.insert(process);
         process
@@ -184,7 +184,7 @@ impl Recorder {
     }
 
     /// Returns a client whose watch cache has not reached `revision`, with the revision that it has.
-    pub fn cache_behind(&self, revision: i64) -> Option<(ClientNumber, i64)> {
+    pub(crate) fn cache_behind(&self, revision: i64) -> Option<(ClientNumber, i64)> {
         self.state().caches.iter().map(|(client, at)| (*client, *at)).find(|(_, at)| *at < revision)
     }
 
@@ -351,7 +351,7 @@ impl Recorder {
 
     /// Returns the number of watch create requests that may have reached `member` since `from_ns`.
     #[cfg(madsim)]
-    pub fn watchers_since(&self, member: Member, from_ns: u64) -> usize {
+    pub(crate) fn watchers_since(&self, member: Member, from_ns: u64) -> usize {
         let state = self.state();
         let latest = state.records.iter().rev().take_while(|it| it.call_ns >= from_ns);
         let asked = |it: &&Record| matches!(it.request, Request::WatchCreate(_));
@@ -396,7 +396,7 @@ impl Recorder {
     }
 
     /// Takes the number of evaluations of each rule.
-    pub fn take_cases(&self) -> BTreeMap<&'static str, u64> {
+    pub(crate) fn take_cases(&self) -> BTreeMap<&'static str, u64> {
         std::mem::take(&mut self.state().cases)
     }
 
@@ -406,7 +406,7 @@ impl Recorder {
     }
 
     /// Takes the recorded rule violations.
-    pub fn take_breaches(&self) -> Vec<Breach> {
+    pub(crate) fn take_breaches(&self) -> Vec<Breach> {
         std::mem::take(&mut self.state().breaches)
     }
 

@@ -93,7 +93,7 @@ impl Recorder {
     }
 
     /// Returns the revision up to which the watcher collecting checker evidence at `member` has received all events.
-    pub fn delivered_by(&self, member: Member) -> i64 {
+    pub(crate) fn delivered_by(&self, member: Member) -> i64 {
         self.state().revisions.delivered.get(&member).copied().unwrap_or(0)
     }
 
@@ -113,7 +113,7 @@ impl Recorder {
     }
 
     /// Returns the highest revision in `(after, to]` that is known to contain a delete.
-    pub fn deleted_between(&self, after: i64, to: i64) -> Option<i64> {
+    pub(crate) fn deleted_between(&self, after: i64, to: i64) -> Option<i64> {
         self.state().revisions.deletions.range(after + 1..=to).next_back().copied()
     }
 

@@ -200,7 +200,7 @@ impl FaultLedger {
     }
 
     /// Exempts members that the current directed test disturbed.
-    pub fn froze(&self, members: &[Member], from_ns: u64, to_ns: u64) {
+    pub(crate) fn froze(&self, members: &[Member], from_ns: u64, to_ns: u64) {
         let test = self.state().test;
         let test = test.map(|index| format!("directed test {}", self.state().spans[index].name));
         let what = test.unwrap_or_else(|| "freeze".to_owned());

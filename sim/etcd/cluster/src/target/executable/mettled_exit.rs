@@ -34,7 +34,6 @@ const MESSAGES: [(&str, Cause, bool); 24] = [
 ];
 
 /// Returns `None` for a message that no fault and no operator can cause.
-#[doc(hidden)]
 pub fn mettled_exit(message: &str) -> Option<Ended> {
     let listed = MESSAGES.iter().find(|(part, ..)| message.contains(part));
     let disk_error = || reported_disk_error(message).map(|_| (Cause::Error(Any), false));

@@ -337,9 +337,7 @@ impl State {
                 {
                     self.sync_machine(member);
                 }
-                if let Some(probe) = probe_of(event) {
-                    self.observer.probe(probe);
-                }
+                self.observer.probe(probe_of(event));
             });
         let mut process = self.machines.spawn(Host::Member(member), command, sleep_until)?;
         if let Some(functions) = self.functions.get(program) {
@@ -367,8 +365,8 @@ fn log_to(output: Rc<RefCell<Output>>) -> impl FnMut(&str) {
     }
 }
 
-fn probe_of(event: Event) -> Option<&'static str> {
-    Some(match event {
+fn probe_of(event: Event) -> &'static str {
+    match event {
         Event::FileWritten => "kernel:file_written",
         Event::FileResized => "kernel:file_resized",
         Event::NameChanged => "kernel:name_changed",
@@ -376,8 +374,7 @@ fn probe_of(event: Event) -> Option<&'static str> {
         Event::SyncFinished => "kernel:sync_finished",
         Event::SentDuringSync => "kernel:sent_during_sync",
         Event::ConnectionAccepted => "kernel:connection_accepted",
-        _ => return None,
-    })
+    }
 }
 
 /// Returns whether any of the programs can reach a probe of the plan.

@@ -78,7 +78,7 @@ impl Cluster {
     }
 
     /// Like [`Cluster::start`], with extra flags for each member.
-    pub fn start_with_flags(
+    pub(crate) fn start_with_flags(
         plan: &Plan,
         environment: &Environment,
         server: Server,

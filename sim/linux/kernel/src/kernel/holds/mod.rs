@@ -68,7 +68,6 @@ pub enum Attempt {
 
 /// The code in which a thread was held.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub enum Site {
     /// The name of its system call.
     Call(&'static str),
@@ -78,7 +77,6 @@ pub enum Site {
 
 /// A hold that has begun.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Held {
     pub hold: Hold,
     pub start_ns: u64,

@@ -13,7 +13,7 @@ use tonic::Code::{FailedPrecondition, InvalidArgument, NotFound};
 use tonic::{Code, Status};
 
 use super::prelude::*;
-use crate::action::admin_calls::{CallTarget, Caller, Kind};
+use crate::action::admin_calls::{CallTarget, Caller, MemberKind};
 
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
@@ -140,7 +140,8 @@ impl<'a> Requester<'a> {
                 let response = client.member_add(at, &self.unused_url(1), true, TIMEOUT_NS).await;
                 self.refuses("add a learner beyond the limit", FailedPrecondition, response);
             }
-            self.call_all(&[CallTarget::absent(Kind::Unstarted, id, self.unused_url(0))]).await;
+            self.call_all(&[CallTarget::absent(MemberKind::Unstarted, id, self.unused_url(0))])
+                .await;
             let url = self.unused_url(2);
             if let Ok(updated) = client.member_update(at, id, &url, TIMEOUT_NS).await {
                 let moved =
@@ -152,7 +153,7 @@ impl<'a> Requester<'a> {
             // Restart while the change is in the WAL but probably not yet in the state file.
             test.restart(at);
             self.remove_added().await?;
-            self.call_all(&[CallTarget::absent(Kind::Removed, id, self.unused_url(2))]).await;
+            self.call_all(&[CallTarget::absent(MemberKind::Removed, id, self.unused_url(2))]).await;
         }
         self.remove_added().await
     }
