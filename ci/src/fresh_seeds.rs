@@ -83,7 +83,8 @@ mod tests {
 
     #[test]
     fn a_plan_is_saved_by_scenario_and_seed() {
-        let root = std::env::temp_dir().join(format!("mettle-fresh-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let root = scratch.path().join("root");
         for directory in [SAVED_PLANS, "report"] {
             std::fs::create_dir_all(root.join(directory)).unwrap();
         }
@@ -97,6 +98,5 @@ mod tests {
         let saved = "scenarios/open/swarm-x-7.json";
         assert!(message(Some("report")).unwrap().ends_with(saved));
         assert_eq!(std::fs::read_to_string(root.join(saved)).unwrap(), "plan");
-        std::fs::remove_dir_all(&root).unwrap();
     }
 }

@@ -101,10 +101,10 @@ fn fuzz(root: &Path, directory: &Path, binary: &Path, seconds: u64) -> Result<St
         (directory.join("corpus").join(&name), findings.join(format!("{name}.log")));
     let prepared = fs::create_dir_all(&corpus).and_then(|()| fs::create_dir_all(&findings));
     let output = prepared.and_then(|()| File::create(&log)).map_err(|error| error.to_string())?;
-    let scratch = Scratch::new().map_err(|error| error.to_string())?;
+    let scratch = tempfile::tempdir_in("/dev/shm").map_err(|error| error.to_string())?;
     let status = Command::new(binary)
         .current_dir(directory)
-        .env("TMPDIR", &scratch.0)
+        .env("TMPDIR", scratch.path())
         .args([format!("-max_total_time={seconds}"), "-timeout=25".into(), "-max_len=65536".into()])
         .arg(format!("-artifact_prefix={}/{name}-", findings.display()))
         .arg(&corpus)
@@ -124,23 +124,4 @@ fn fuzz(root: &Path, directory: &Path, binary: &Path, seconds: u64) -> Result<St
     let is_cause = |line: &str| line.contains("panicked at") || line.contains("ERROR: libFuzzer");
     let why: Vec<&str> = text.lines().skip_while(|line| !is_cause(line)).take(2).collect();
     Err(format!("FAILED: {}\n  the failing input is next to {}", why.join(" "), log.display()))
-}
-
-/// A temporary directory for a running target, in `/dev/shm` if that exists. Removed on drop.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new() -> std::io::Result<Scratch> {
-        let memory = PathBuf::from("/dev/shm");
-        let parent = if memory.is_dir() { memory } else { std::env::temp_dir() };
-        let directory = parent.join(format!("mettle-fuzz-{}", std::process::id()));
-        fs::create_dir_all(&directory)?;
-        Ok(Scratch(directory))
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
 }

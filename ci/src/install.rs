@@ -28,14 +28,10 @@ const PACKAGES: [(&str, Option<&str>); 6] = [
 /// Installs and tests the last commit from git, and then the working tree from its packaged crates.
 pub(crate) fn check(root: &Path) -> bool {
     // Outside the checkout, so that neither Cargo nor the binaries can pick up its files or configuration.
-    let scratch = std::env::temp_dir().join(format!("mettle-install-{}", std::process::id()));
-    match both(root, &scratch) {
-        Ok(()) => std::fs::remove_dir_all(scratch).is_ok(),
-        Err(error) => {
-            anstream::eprintln!("ci: install FAILED: {error}\nci: see {}", scratch.display());
-            false
-        }
-    }
+    let Ok(scratch) = tempfile::tempdir() else { return false };
+    let Err(error) = both(root, scratch.path()) else { return true };
+    anstream::eprintln!("ci: install FAILED: {error}\nci: see {}", scratch.keep().display());
+    false
 }
 
 fn both(root: &Path, scratch: &Path) -> Result<(), String> {
@@ -92,7 +88,8 @@ fn unpack(root: &Path, prefix: &Path) -> Result<PathBuf, String> {
     // `--no-verify` is safe because the crates are built when they are installed.
     let package = ["package", "--workspace", "--quiet", "--no-verify", "--allow-dirty"];
     // These crates are not published, and Cargo would refuse their dependencies without a version.
-    let private = ["mettle-ci", "mettle-testing"].map(|name| ["--exclude", name]);
+    let private = ["mettle-ci", "mettle-testing", "mettle-checker-unit-tests"]
+        .map(|name| ["--exclude", name]);
     run(cargo(root).args(package).args(private.as_flattened()).arg("--target-dir").arg(prefix))?;
     let mut patch = "[patch.crates-io]\n".to_owned();
     for archive in std::fs::read_dir(&archives).map_err(|cause| cause.to_string())?.flatten() {

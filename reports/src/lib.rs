@@ -30,3 +30,11 @@ pub mod text;
 pub mod timeline;
 mod untested;
 pub mod verdict;
+
+/// Percent-encodes a path, so that a link cannot read it as a scheme or a fragment.
+pub fn url_path(path: &std::path::Path) -> String {
+    use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
+    const RESERVED: &AsciiSet =
+        &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_');
+    percent_encode(path.as_os_str().as_encoded_bytes(), RESERVED).to_string()
+}

@@ -135,7 +135,8 @@ mod tests {
 
     #[test]
     fn a_test_program_moves_with_its_reports() {
-        let copy = std::env::temp_dir().join(format!("mettle-program-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let copy = scratch.path().join("copy");
         std::fs::create_dir_all(copy.join("target/debug/deps")).unwrap();
         std::fs::write(copy.join("target/debug/deps/it-1"), "").unwrap();
         // As the release 34267410 has written it.
@@ -149,7 +150,6 @@ mod tests {
         ];
         let alone = new.beside(&copy.join("a/b/c"));
 
-        std::fs::remove_dir_all(&copy).unwrap();
         for program in found.map(Option::unwrap) {
             assert_eq!(
                 (program.path, &program.directory),

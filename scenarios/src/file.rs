@@ -42,10 +42,10 @@ mod tests {
 
     #[test]
     fn an_oversized_file_is_refused() {
-        let path = std::env::temp_dir().join(format!("mettle-{}-large.JSON", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let path = scratch.path().join("file.JSON");
         File::create(&path).unwrap().set_len(3 << 30).unwrap();
         let refused = read(&path).unwrap_err().to_string();
-        std::fs::remove_file(&path).unwrap();
         assert_eq!(refused, "it exceeds the limit of 256 MiB");
         let endless = read(Path::new("/dev/zero")).unwrap_err().to_string();
         assert_eq!(endless, "it exceeds the limit of 16 MiB");

@@ -52,7 +52,8 @@ mod tests {
 
     #[test]
     fn the_guard_file_is_created_unless_it_would_replace_data() {
-        let dir = std::env::temp_dir().join(format!("mettle-guard-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path().join("dir");
         // Each case: an existing directory and file, and the contents of `member` afterwards.
         for (directory, file, expected) in [
             ("other", "other/db", Some(GUARD)),

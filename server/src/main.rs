@@ -177,11 +177,9 @@ mod real {
                 if error.use_stderr() { EXIT_FAILED.into() } else { ExitCode::SUCCESS }
             }
             StartError::Flag(error) => {
-                let is_terminal = std::io::stderr().is_terminal();
                 tracing_subscriber::fmt()
                     .log_internal_errors(false)
-                    .with_writer(std::io::stderr)
-                    .with_ansi(is_terminal)
+                    .with_writer(anstream::stderr)
                     .init();
                 fail(&error.to_string())
             }

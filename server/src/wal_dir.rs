@@ -86,7 +86,8 @@ mod tests {
 
     #[test]
     fn a_log_stays_where_it_began() {
-        let dir = std::env::temp_dir().join(format!("mettle-wal-dir-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path().join("dir");
         let (data, wal, other) = (dir.join("data"), dir.join("wal"), dir.join("other"));
         let held = place(&data, &wal).unwrap();
         let other_member = place(&dir.join("data2"), &wal).unwrap_err();
@@ -107,6 +108,5 @@ mod tests {
         fs::remove_file(data.join(DIR)).unwrap();
         place(&data, &other).unwrap();
         assert_eq!(fs::read(data.join(DIR).join("1")).unwrap(), b"log");
-        fs::remove_dir_all(&dir).unwrap();
     }
 }

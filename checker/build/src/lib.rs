@@ -65,13 +65,12 @@ mod tests {
 
     #[test]
     fn a_package_names_its_commit_and_a_bare_directory_names_none() {
-        let package = std::env::temp_dir().join(format!("mettle-build-{}", std::process::id()));
-        std::fs::create_dir_all(&package).unwrap();
-        assert_eq!((packaged(&package), checked_out(&package)), (None, None));
+        let scratch = tempfile::tempdir().unwrap();
+        let package = scratch.path();
+        assert_eq!((packaged(package), checked_out(package)), (None, None));
         let info = "{\n  \"git\": {\n    \"sha1\": \"abc\",\n    \"dirty\": true\n  }\n}";
         std::fs::write(package.join(".cargo_vcs_info.json"), info).unwrap();
         let expected = Source { commit: "abc".to_owned(), dirty: true, tracked: None };
-        assert_eq!(packaged(&package), Some(expected));
-        std::fs::remove_dir_all(package).unwrap();
+        assert_eq!(packaged(package), Some(expected));
     }
 }

@@ -1,8 +1,9 @@
 //! Writes and removes single files. Each error names its file.
 
 use std::ffi::OsStr;
+use std::io::Write as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::{fs, io};
 
 use crate::OutputKind;
@@ -84,20 +85,17 @@ pub fn remove(path: &Path, kind: OutputKind) {
 
 /// Renames a whole file into place, so that neither a kill nor a concurrent run meets a part that it cannot recognize.
 fn replace(path: &Path, contents: &[u8]) -> io::Result<()> {
-    static NEXT: AtomicU64 = AtomicU64::new(0);
-    let number = NEXT.fetch_add(1, Ordering::Relaxed);
-    let temporary = path.with_file_name(format!("{UNFINISHED}{}-{number}", std::process::id()));
-    let rename = || {
-        fs::write(&temporary, contents)?;
+    let rename = || -> io::Result<()> {
+        let mut builder = tempfile::Builder::new();
+        builder.prefix(UNFINISHED).permissions(fs::Permissions::from_mode(0o666));
+        let mut temporary = builder.tempfile_in(path.with_file_name("."))?;
+        temporary.write_all(contents)?;
         if let Ok(old) = fs::metadata(path) {
-            fs::set_permissions(&temporary, old.permissions())?;
+            temporary.as_file().set_permissions(old.permissions())?;
         }
-        fs::rename(&temporary, path)
+        Ok(temporary.persist(path).map(drop)?)
     };
-    let is_renamed = !is_stream(path)
-        && !path.is_symlink()
-        && rename().inspect_err(|_| drop(fs::remove_file(&temporary))).is_ok();
-    if is_renamed {
+    if !is_stream(path) && !path.is_symlink() && rename().is_ok() {
         return Ok(());
     }
     // The file may also be a mount point, or lie in a read-only directory.

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::de::{Error, MapAccess, Visitor};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -159,7 +160,7 @@ impl Serialize for Blob {
             serializer.serialize_str(text)
         } else {
             let mut map = serializer.serialize_map(Some(1))?;
-            map.serialize_entry("base64", &encode(self))?;
+            map.serialize_entry("base64", &BASE64_STANDARD.encode(&**self))?;
             map.end()
         }
     }
@@ -194,44 +195,6 @@ impl<'de> Visitor<'de> for BlobVisitor {
         if map.next_key::<String>()?.is_some() {
             return Err(A::Error::custom("unexpected field after \"base64\""));
         }
-        decode(&text).map(Blob::from).ok_or_else(|| A::Error::custom("invalid base64"))
+        BASE64_STANDARD.decode(text).map(Blob::from).map_err(|_| A::Error::custom("invalid base64"))
     }
-}
-
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-fn encode(bytes: &[u8]) -> String {
-    let mut text = String::with_capacity(bytes.len().div_ceil(3) * 4);
-    for group in bytes.chunks(3) {
-        let mut word = [0u8; 4];
-        word[1..=group.len()].copy_from_slice(group);
-        let word = u32::from_be_bytes(word);
-        for place in 0..4 {
-            if place <= group.len() {
-                let six = (word >> (18 - 6 * place)) & 63;
-                text.push(char::from(ALPHABET[six as usize]));
-            } else {
-                text.push('=');
-            }
-        }
-    }
-    text
-}
-
-fn decode(text: &str) -> Option<Vec<u8>> {
-    let digits = text.trim_end_matches('=').as_bytes();
-    if !text.len().is_multiple_of(4) || text.len() - digits.len() > 2 {
-        return None;
-    }
-    let mut bytes = Vec::with_capacity(text.len() / 4 * 3);
-    for group in digits.chunks(4) {
-        let mut word = 0u32;
-        for (place, digit) in group.iter().enumerate() {
-            let six = ALPHABET.iter().position(|letter| letter == digit)?;
-            word |= (six as u32) << (18 - 6 * place);
-        }
-        let whole = word.to_be_bytes();
-        bytes.extend_from_slice(whole.get(1..group.len())?);
-    }
-    Some(bytes)
 }

@@ -38,9 +38,11 @@ fn verdict_at(
         operation.output = json(2).unwrap_or_default();
         history.push(&operation)?;
     }
-    let mut promises = Promises::default();
-    promises.stale_reads_ns = stale.map(|seconds| seconds * SECOND);
-    promises.lost_writes_ns = lost.map(|seconds| seconds * SECOND);
+    let promises = Promises {
+        stale_reads_ns: stale.map(|seconds| seconds * SECOND),
+        lost_writes_ns: lost.map(|seconds| seconds * SECOND),
+        ..Promises::default()
+    };
     Ok(history.check(&promises))
 }
 

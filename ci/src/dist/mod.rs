@@ -108,8 +108,7 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     let archive = build(root)?;
     let sum = format!("{NAME}.tar.gz.sha256");
     run(Command::new("sha256sum").args(["--check", &sum]).current_dir(target(root).join("dist")))?;
-    let scratch = std::env::temp_dir().join(format!("mettle-dist-{}", std::process::id()));
-    fs::create_dir(&scratch).map_err(|cause| cause.to_string())?;
+    let scratch = tempfile::tempdir().map_err(|cause| cause.to_string())?;
     run(Command::new("tar").arg("-xzf").arg(archive).current_dir(&scratch))?;
     let site = systems::install(root).ok_or("cannot install what the examples need")?;
     let redis = format!("mettle run ../examples/redis.toml --set site={}", site.display());
@@ -120,6 +119,5 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
         ("mettle init --model set", 0, "wrote system.toml"),
         ("mettle run system.toml", 0, "1 run"),
     ];
-    smoke_test::run(&scratch.join(NAME), &commands)?;
-    fs::remove_dir_all(scratch).map_err(|cause| cause.to_string())
+    smoke_test::run(&scratch.path().join(NAME), &commands)
 }

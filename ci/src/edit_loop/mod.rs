@@ -15,7 +15,6 @@ use serde_json::Value;
 use crate::cargo::cargo;
 use crate::tools::succeeds;
 use edit::EDITS;
-use scratch::Scratch;
 
 /// The arguments of the README's first command, and the files that it writes.
 const COMMAND: &str = "sim run faults/leader-partition --seed 7";
@@ -38,7 +37,7 @@ struct Step {
 
 /// Measures `commit`, or else the working tree, and prints a row for each step as it ends.
 pub(crate) fn run(root: &Path, commit: Option<&str>) -> Result<(), String> {
-    let scratch = Scratch::copy(root, commit)?;
+    let scratch = scratch::copy(root, commit)?;
     let tree = scratch.path();
     // A missing site should not cost a build, and a download is not part of one.
     let sites = EDITS.iter().map(|edit| edit.locate(tree)).collect::<Result<Vec<_>, _>>()?;

@@ -2,39 +2,24 @@
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
+
+use tempfile::TempDir;
 
 use crate::releases::export;
 
-/// A directory that is removed on drop. It is outside the checkout, or Cargo would join the aliases of both.
-pub(super) struct Scratch(PathBuf);
-
-impl Scratch {
-    /// Copies `commit`, or else every file of the working tree that git does not ignore.
-    pub(super) fn copy(root: &Path, commit: Option<&str>) -> Result<Scratch, String> {
-        let path = std::env::temp_dir().join(format!("mettle-loop-{}", std::process::id()));
-        std::fs::create_dir(&path)
-            .map_err(|cause| format!("cannot create {}: {cause}", path.display()))?;
-        let scratch = Scratch(path);
-        match commit {
-            Some(commit) if export(root, commit, &scratch.0) => {}
-            Some(commit) => return Err(format!("cannot unpack commit {commit}")),
-            None => copy_working_tree(root, &scratch.0)
-                .map_err(|cause| format!("cannot copy the working tree: {cause}"))?,
-        }
-        Ok(scratch)
+/// Copies `commit`, or else every file of the working tree that git does not ignore. The copy is outside the checkout,
+/// or Cargo would join the aliases of both.
+pub(super) fn copy(root: &Path, commit: Option<&str>) -> Result<TempDir, String> {
+    let scratch = tempfile::tempdir().map_err(|cause| cause.to_string())?;
+    match commit {
+        Some(commit) if export(root, commit, scratch.path()) => {}
+        Some(commit) => return Err(format!("cannot unpack commit {commit}")),
+        None => copy_working_tree(root, scratch.path())
+            .map_err(|cause| format!("cannot copy the working tree: {cause}"))?,
     }
-
-    pub(super) fn path(&self) -> &Path {
-        &self.0
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
-    }
+    Ok(scratch)
 }
 
 fn copy_working_tree(root: &Path, into: &Path) -> std::io::Result<()> {
@@ -63,8 +48,7 @@ mod tests {
 
     #[test]
     fn a_copy_has_the_commit_or_the_working_tree() {
-        let name = format!("mettle-loop-repository-{}", std::process::id());
-        let repository = Scratch(std::env::temp_dir().join(name));
+        let repository = tempfile::tempdir().unwrap();
         let root = repository.path();
         fs::create_dir_all(root.join("src")).unwrap();
         let write = |file: &str, text: &str| fs::write(root.join(file), text).unwrap();
@@ -81,7 +65,7 @@ mod tests {
         }
         fs::remove_file(root.join("deleted")).unwrap();
         let copied = |commit| {
-            let scratch = Scratch::copy(root, commit)?;
+            let scratch = copy(root, commit)?;
             Ok(files.map(|it| fs::read_to_string(scratch.path().join(it)).unwrap_or_default()))
         };
         assert_eq!(copied(Some("none")), Err("cannot unpack commit none".to_owned()));

@@ -54,7 +54,8 @@ mod tests {
 
     #[test]
     fn finished_work_is_kept_and_half_a_line_is_redone() {
-        let path = std::env::temp_dir().join(format!("mettle-journal-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let path = scratch.path().join("file");
         std::fs::write(&path, "[\"a\",7]\n[\"b\",").unwrap();
         let results = |keys: &[&str], value: u8| {
             let journal = Journal::open(&path).unwrap();
@@ -62,6 +63,5 @@ mod tests {
         };
         assert_eq!(results(&["a", "b"], 8), [7, 8]);
         assert_eq!(results(&["a", "b", "c"], 9), [7, 8, 9]);
-        std::fs::remove_file(&path).unwrap();
     }
 }

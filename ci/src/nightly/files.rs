@@ -26,8 +26,8 @@ mod tests {
 
     #[test]
     fn only_a_finished_run_is_green() {
-        let directory = std::env::temp_dir().join(format!("mettle-files-{}", std::process::id()));
-        std::fs::create_dir_all(&directory).unwrap();
+        let scratch = tempfile::tempdir().unwrap();
+        let directory = scratch.path();
         let cases = [
             (true, None, "unfinished", 1),
             (false, Some("no result".to_owned()), "red", 1),
@@ -38,7 +38,7 @@ mod tests {
             nightly.night.date = "2026-12-18".to_owned();
             nightly.night.begun_ms = vec![1];
             nightly.night.sweep.pass = 1;
-            write(&directory, &mut nightly).unwrap();
+            write(directory, &mut nightly).unwrap();
             let read = |name: &str| std::fs::read_to_string(directory.join(name)).unwrap();
             assert!(read("2026-12-18.json").contains(&format!("\"verdict\": \"{expected}\"")));
             assert!(read("junit.xml").contains(&format!("failures=\"{failures}\"")), "{expected}");
@@ -46,6 +46,5 @@ mod tests {
             assert!(page.contains(&format!("class=\"verdict {expected}\"")), "{page}");
             assert!(page.contains(&format!("<rect class=\"{expected}\"")), "{page}");
         }
-        std::fs::remove_dir_all(directory).unwrap();
     }
 }

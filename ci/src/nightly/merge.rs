@@ -35,7 +35,7 @@ pub(crate) fn run(args: &MergeArgs) -> bool {
     });
     match &merged {
         Ok(nightly) => terminal::summary(nightly, &args.directory),
-        Err(error) => terminal::warn(&format!("nightly-merge: {error}")),
+        Err(error) => terminal::say(&format!("nightly-merge: {error}")),
     }
     merged.is_ok_and(|nightly| nightly.is_green())
 }
@@ -215,7 +215,8 @@ mod tests {
 
     #[test]
     fn the_merged_page_links_the_reports_of_a_shard() {
-        let directory = std::env::temp_dir().join(format!("mettle-merge-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let directory = scratch.path().join("directory");
         for number in [1, 2] {
             let mut nightly = shard(&format!("{number}/2"), &[]);
             let small = Shrunk::new(1, 1, true, "../shrunk/x", "");
@@ -234,6 +235,5 @@ mod tests {
             assert!(page.contains(wanted), "{wanted} is not in {page}");
         }
         assert!(directory.join("junit.xml").is_file());
-        std::fs::remove_dir_all(directory).unwrap();
     }
 }

@@ -83,7 +83,7 @@ pub(crate) fn run(root: &Path, args: &NightlyArgs) -> bool {
     match made {
         Ok(nightly) => nightly.is_green(),
         Err(error) => {
-            terminal::warn(&format!("nightly: {error}"));
+            terminal::say(&format!("nightly: {error}"));
             false
         }
     }

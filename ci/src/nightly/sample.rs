@@ -38,7 +38,7 @@ impl<'a> Sampler<'a> {
                 break;
             }
             if self.limits.elapsed() >= next_line {
-                terminal::progress(&format!("{what}: {done} of {}", items.len()));
+                terminal::say(&format!("{what}: {done} of {}", items.len()));
                 next_line = self.limits.elapsed() + terminal::PROGRESS_EVERY;
             }
             results.push(run(batch));

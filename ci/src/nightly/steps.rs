@@ -37,7 +37,7 @@ impl Sweeper {
             match tune(root) {
                 Ok(program) => return Ok(Sweeper::Program(program)),
                 Err(error) => {
-                    terminal::warn(&format!(
+                    terminal::say(&format!(
                         "nightly: using a slower simulator because `cargo ci tune` failed: {error}"
                     ));
                 }
@@ -123,7 +123,7 @@ pub(super) fn processes(root: &Path, are_built: bool, sampler: Option<&mut Sampl
         return failed_processes("the tests do not compile; run the command to see why".to_owned());
     }
     let Some(sampler) = sampler else {
-        terminal::progress("real processes");
+        terminal::say("real processes");
         return run_tests(root, &[]);
     };
     let listed = cargo(root).args(PROCESSES).args(["--", "--list"]).output().map(|it| it.stdout);
@@ -205,7 +205,8 @@ mod tests {
 
     #[test]
     fn a_failure_keeps_its_output() {
-        let root = std::env::temp_dir().join(format!("mettle-nightly-log-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let root = scratch.path().join("root");
         std::fs::create_dir_all(root.join(OUTPUT_DIR).join("reports")).unwrap();
         std::fs::write(root.join("Cargo.toml"), "broken manifest").unwrap();
 
@@ -214,7 +215,6 @@ mod tests {
         assert_eq!(part.outcome, Outcome::Fail);
         let (_, path) = part.note.split_once("output: ").unwrap();
         assert!(std::fs::read_to_string(root.join(path)).unwrap().contains("broken manifest"));
-        std::fs::remove_dir_all(&root).unwrap();
     }
 
     #[test]

@@ -86,7 +86,7 @@ fn with_progress(
         file = file.or_else(|| File::open(checkpoint).ok().map(BufReader::new));
         lines += file.iter_mut().flat_map(BufRead::lines).map_while(Result::ok).count();
         let (runs, minutes) = (lines.saturating_sub(1), started.elapsed().as_secs() / 60);
-        terminal::progress(&format!(
+        terminal::say(&format!(
             "fresh seeds: {runs} runs in {minutes} of {:.0} minutes",
             hours * 60.0
         ));

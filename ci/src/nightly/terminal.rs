@@ -1,7 +1,6 @@
-//! Terminal output of a nightly run: a progress line, and a final summary that fits one screen.
+//! Terminal output of a nightly run: lines of progress, and a final summary that fits one screen.
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "command-line output")]
 
-use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -20,31 +19,8 @@ pub(super) fn say(text: &str) {
     eprintln!("{text}");
 }
 
-pub(super) fn warn(text: &str) {
-    clear();
-    eprintln!("{text}");
-}
-
-/// Overwrites the progress line. If stderr is not a terminal, prints a new line instead.
-pub(super) fn progress(text: &str) {
-    clear();
-    if std::io::stderr().is_terminal() {
-        std::eprint!("{text}");
-        let _ = std::io::stderr().flush();
-    } else {
-        eprintln!("{text}");
-    }
-}
-
-fn clear() {
-    if std::io::stderr().is_terminal() {
-        std::eprint!("\r\x1b[K");
-    }
-}
-
 /// Prints the final summary.
 pub(super) fn summary(nightly: &NightlyRun, directory: &Path) {
-    clear();
     let text = text(nightly).lines().map(printable).collect::<Vec<_>>().join("\n");
     println!("{text}\n  page       {}", directory.join("index.html").display());
 }

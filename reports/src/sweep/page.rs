@@ -1,5 +1,8 @@
 //! Renders the sections of a sweep's page. The nightly run adds its own to them.
 
+use std::path::Path;
+
+use crate::url_path;
 use std::fmt::Write as _;
 
 use mettle_checker::display::{count, xml};
@@ -120,16 +123,8 @@ fn example(failure: &Failure) -> String {
     )
 }
 
-/// Links to a report. The path is percent-encoded, so that it cannot be read as a scheme or a fragment.
 fn link(directory: &str, text: &str) -> String {
-    let encode = |byte: u8| {
-        if byte.is_ascii_alphanumeric() || b"/-._".contains(&byte) {
-            char::from(byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
-    format!("<a href=\"{}/index.html\">{text}</a>", joined(directory.bytes().map(encode)))
+    format!("<a href=\"{}/index.html\">{text}</a>", url_path(Path::new(directory)))
 }
 
 fn matrix(coverage: &Coverage) -> String {

@@ -25,6 +25,7 @@ mod api;
 mod clients;
 mod cluster;
 mod declaration;
+pub mod kubernetes;
 mod raft;
 mod storage;
 

@@ -4,13 +4,6 @@ use crate::kinds::{ANY_RUNNING, Declaration, Family, FaultImpact, Parameter, Tar
 
 const MILLISECOND: u64 = 1_000_000;
 
-crate::declare_checks! {
-    /// A cache that a paged list and a watch have filled equals the store at the cache's revision.
-    pub CACHE: "kubernetes.cache", StaleRead, "a watch cache equals the store";
-    /// Without faults, progress requests bring a cache to the revision of a linearizable read within 3 s.
-    pub PROGRESS: "kubernetes.progress", Unavailability, "progress requests refresh a watch cache";
-}
-
 /// The most API servers.
 pub(crate) const SERVERS_MAX: u64 = 4;
 

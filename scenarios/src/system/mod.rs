@@ -10,6 +10,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use chrono::{Datelike as _, NaiveDate, NaiveTime};
+
 use crate::error::LoadError;
 use crate::reader::{Layers, Section, Source, TOP_LEVEL};
 use crate::scenario::check_top_level;
@@ -22,7 +24,6 @@ use program::MACHINE_KEYS;
 pub use program::Program;
 #[doc(hidden)]
 pub use program::{Image, overlap_with_memory};
-use text::days_since_1970;
 pub use text::fill;
 
 /// Some of the keys that a system file has besides those of a scenario. [`keys`] has all.
@@ -482,7 +483,9 @@ fn date(root: &Section<'_>, context: &Context) -> Result<Option<u64>, LoadError>
             "write one such as \"2027-03-31\"",
         )
     };
-    days_since_1970(&context.fill(text.value)).map(|days| Some(days * 86_400)).ok_or_else(wrong)
+    let day = context.fill(text.value).parse::<NaiveDate>().ok();
+    let day = day.filter(|day| (1971..2200).contains(&day.year())).ok_or_else(wrong)?;
+    Ok(Some(day.and_time(NaiveTime::MIN).and_utc().timestamp() as u64))
 }
 
 #[cfg(test)]

@@ -107,12 +107,12 @@ fn the_percentile_limit_cannot_exceed_the_maximum_latency() {
 
 #[test]
 fn not_examined_accepts_only_known_checks() {
-    let path = std::env::temp_dir().join(format!("mettle-judged-{}.toml", std::process::id()));
+    let scratch = tempfile::tempdir().unwrap();
+    let path = scratch.path().join("file.toml");
     let text = "title = 't'\nwhy = 'w'\n[cluster]\n[floor]\nnot_examined = ['lease', 'bogus']\n";
     std::fs::write(&path, text).unwrap();
     let unknown = load_judged(&path, &PROBES, &["lease"]);
     let known = load_judged(&path, &PROBES, &["lease", "bogus"]);
-    std::fs::remove_file(&path).unwrap();
     let error = unknown.unwrap_err().to_string();
     assert!(error.contains(":5:26: unknown check `bogus`"), "{error}");
     assert_eq!(known.err(), None);

@@ -185,10 +185,10 @@ fn settings_that_no_run_could_pass_are_reported() {
 
 #[test]
 fn invalid_utf8_is_rejected_with_its_location() {
-    let path = std::env::temp_dir().join(format!("mettle-scenario-{}.toml", std::process::id()));
+    let scratch = tempfile::tempdir().unwrap();
+    let path = scratch.path().join("file.toml");
     std::fs::write(&path, b"title = 't'\nwhy = '\xff'\n").unwrap();
     let error = crate::load(&path, &PROBES).unwrap_err().to_string();
-    std::fs::remove_file(&path).unwrap();
     assert!(error.contains(":2:8: invalid UTF-8"), "{error}");
     assert!(error.contains("remedy: save the file as UTF-8"), "{error}");
 }

@@ -1,4 +1,4 @@
-//! Checks that `src/generated` matches the `.proto` files. `UPDATE_EXPECT=1 cargo test -p mettle-api` rewrites it.
+//! Checks that `src/generated` matches the `.proto` files. With `UPDATE_EXPECT=1`, it rewrites the files.
 //!
 //! The code is committed so that a build does not have to compile a protobuf compiler first.
 
@@ -32,7 +32,7 @@ fn the_generated_code_is_current() -> Fallible {
     generate(if std::env::var_os("UPDATE_EXPECT").is_some() { committed } else { &fresh })?;
     if std::env::var_os("UPDATE_EXPECT").is_none() {
         let is_current = contents(committed)? == contents(&fresh)?;
-        assert!(is_current, "run `UPDATE_EXPECT=1 cargo test -p mettle-api --test generated`");
+        assert!(is_current, "run `UPDATE_EXPECT=1 cargo test -p mettle-api --features generate`");
     }
     Ok(())
 }

@@ -4,7 +4,6 @@
 //! etcd 3.6 `server/etcdserver/api/v2discovery`, for the keys; etcd 3.4.23 with `--enable-v2`, for the responses.
 
 use std::error::Error;
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +13,7 @@ use http_body_util::{BodyExt as _, Full, Limited};
 use hyper_util::rt::TokioIo;
 use mettle_core::platform::real::ExternalNet;
 use mettle_core::platform::{Clock, timeout};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
 use super::registry::{Entry, Registry, RegistryError};
@@ -135,10 +135,7 @@ impl Registry for Service<'_> {
 
     /// Never overwrites an existing key, because in v2 that would move it to the end of the registration order.
     async fn register(&mut self, own: &Entry) -> Result<(), RegistryError> {
-        let mut form = "value=".to_owned();
-        for byte in own.text.bytes() {
-            write!(form, "%{byte:02X}").expect("writing to a String cannot fail");
-        }
+        let form = format!("value={}", utf8_percent_encode(&own.text, NON_ALPHANUMERIC));
         let path = format!("{}/{}?prevExist=false", self.path, own.id);
         self.send(Method::PUT, &path, form).await.map(drop)
     }

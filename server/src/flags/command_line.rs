@@ -387,12 +387,12 @@ mod tests {
 
     #[test]
     fn a_config_file_overrides_flags_and_environment() {
-        let path = std::env::temp_dir().join(format!("mettled-{}.yml", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let path = scratch.path().join("file.yml");
         let text = "name: f\ninitial-cluster-token: t\nport: 1\nexperimental-max-learners: 3\n";
         std::fs::write(&path, text).unwrap();
         let file = format!("--config-file={}", path.display());
         let started = started(&[&file, "--data-dir=/d"], &[("ETCD_SNAPSHOT_COUNT", "5")]);
-        std::fs::remove_file(&path).unwrap();
         let ParsedFlags { flags, warnings, .. } = started.unwrap();
         assert_eq!(
             (flags.name.as_str(), flags.max_learners, flags.snapshot_count),
@@ -405,7 +405,8 @@ mod tests {
 
     #[test]
     fn a_config_file_drops_no_security_setting() {
-        let path = std::env::temp_dir().join(format!("mettled-tls-{}.yml", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let path = scratch.path().join("file.yml");
         let file = format!("--config-file={}", path.display());
         let refusal = |text: &str, flag: &str, environment: &[(&str, &str)]| {
             std::fs::write(&path, text).unwrap();
@@ -422,7 +423,6 @@ mod tests {
         assert!(misspelt.unwrap().contains("client-cert-auht"));
         assert_eq!(refusal(verifies, "--client-cert-auth", &[]), None);
         assert_eq!(refusal("name: f", "--client-cert-auth=false", &[]), None);
-        std::fs::remove_file(&path).unwrap();
     }
 
     #[test]

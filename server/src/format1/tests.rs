@@ -30,20 +30,18 @@ const LAST_BATCH: usize = 159_744;
 
 /// A copy of one member's directory.
 struct Member {
-    root: PathBuf,
+    root: tempfile::TempDir,
     name: &'static str,
     dir: PathBuf,
 }
 
 impl Member {
-    fn unpack(test: &str, name: &'static str) -> Member {
-        let root = format!("mettle-format1-{}-{test}-{name}", std::process::id());
-        let root = std::env::temp_dir().join(root);
-        fs::create_dir_all(&root).unwrap();
+    fn unpack(name: &'static str) -> Member {
+        let root = tempfile::tempdir().unwrap();
         let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/versions/057aa02-three.tar.gz");
-        let tar = Command::new("tar").args(["-xzf", file, "-C"]).arg(&root).status();
+        let tar = Command::new("tar").args(["-xzf", file, "-C"]).arg(root.path()).status();
         assert!(tar.unwrap().success());
-        Member { dir: root.join(name), name, root }
+        Member { dir: root.path().join(name), name, root }
     }
 
     fn flags(&self, more: &[&str]) -> Flags {
@@ -106,12 +104,6 @@ impl Member {
     }
 }
 
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.root);
-    }
-}
-
 fn edit(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
     let mut bytes = fs::read(path).unwrap();
     change(&mut bytes);
@@ -134,7 +126,7 @@ fn assert_complete(member: &Member) {
 
 #[test]
 fn a_directory_is_converted_once() {
-    let member = Member::unpack("once", "m1");
+    let member = Member::unpack("m1");
     assert!(member.convert().unwrap().is_some());
     let converted = member.files();
     assert_eq!(member.convert(), Ok(None));
@@ -148,7 +140,7 @@ fn a_directory_is_converted_once() {
 
 #[test]
 fn members_at_different_entries_reach_equal_digests() {
-    let members = ["m1", "m2", "m3"].map(|name| Member::unpack("digests", name));
+    let members = ["m1", "m2", "m3"].map(Member::unpack);
     let [cut, without_state, in_redb] = &members;
     cut.roll_and_cut(30);
     fs::remove_file(without_state.dir.join(STATE_FILE)).unwrap();
@@ -171,7 +163,7 @@ fn members_at_different_entries_reach_equal_digests() {
 
 #[test]
 fn an_interrupted_conversion_is_redone_or_resumed() {
-    let member = Member::unpack("uncommitted", "m1");
+    let member = Member::unpack("m1");
     let old = member.files();
     stage(&member.dir, &member.flags(&[CLUSTER])).unwrap();
     let staged = member.files();
@@ -182,7 +174,7 @@ fn an_interrupted_conversion_is_redone_or_resumed() {
 
     // Two old segments are removed, the state file and the new segment are moved, then staging is removed.
     for steps in 0..=5 {
-        let member = Member::unpack(&format!("step-{steps}"), "m1");
+        let member = Member::unpack("m1");
         member.roll_and_cut(30);
         stage(&member.dir, &member.flags(&[CLUSTER])).unwrap();
         swap::commit(&member.dir).unwrap();
@@ -201,12 +193,12 @@ fn an_interrupted_conversion_is_redone_or_resumed() {
 
 #[test]
 fn a_torn_write_is_left_out() {
-    let member = Member::unpack("torn-batch", "m1");
+    let member = Member::unpack("m1");
     edit(&member.segment(1), |bytes| bytes[LAST_BATCH + 50..].fill(0));
     member.convert().unwrap();
     assert_eq!(member.open().1.last_index(), 36);
 
-    let member = Member::unpack("torn-segment", "m1");
+    let member = Member::unpack("m1");
     fs::write(member.segment(2), b"METTLELG").unwrap();
     member.convert().unwrap();
     assert_complete(&member);
@@ -215,7 +207,7 @@ fn a_torn_write_is_left_out() {
 #[test]
 fn damaged_files_are_refused_and_stay_unchanged() {
     let refuses = |expected: &str, damage: fn(&Member)| {
-        let member = Member::unpack("damaged", "m1");
+        let member = Member::unpack("m1");
         damage(&member);
         let before = member.files();
         let error = member.convert().unwrap_err();
@@ -231,7 +223,8 @@ fn damaged_files_are_refused_and_stay_unchanged() {
         edit(&member.dir.join(STATE_FILE), |bytes| bytes[4096..].fill(0));
     });
     refuses("belongs to member", |member| {
-        fs::copy(member.root.join("m2").join(STATE_FILE), member.dir.join(STATE_FILE)).unwrap();
+        fs::copy(member.root.path().join("m2").join(STATE_FILE), member.dir.join(STATE_FILE))
+            .unwrap();
     });
     refuses("begins after entry 30", |member| {
         member.roll_and_cut(30);
@@ -241,7 +234,7 @@ fn damaged_files_are_refused_and_stay_unchanged() {
 
 #[test]
 fn other_flags_change_neither_the_identity_nor_the_members() {
-    let member = Member::unpack("flags", "m1");
+    let member = Member::unpack("m1");
     convert(&member.flags(&[])).unwrap();
     let (store, _, kept) = member.open();
     assert_eq!((store.identity(), kept), (M1, None));
@@ -249,7 +242,7 @@ fn other_flags_change_neither_the_identity_nor_the_members() {
 
 #[test]
 fn a_directory_in_use_is_not_converted() {
-    let member = Member::unpack("locked", "m1");
+    let member = Member::unpack("m1");
     let held = lock(&member.dir).unwrap();
     assert!(member.convert().unwrap_err().contains("another server uses this directory"));
     held.unlock().unwrap();

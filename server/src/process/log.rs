@@ -2,7 +2,7 @@
 //! never blocks the server. Lines are dropped when the queue is full.
 
 use std::collections::BTreeSet;
-use std::io::{self, IsTerminal as _, Write};
+use std::io::{self, Write};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::thread;
@@ -68,12 +68,7 @@ pub fn open(flags: &Flags) -> Result<(), String> {
         .map(|name| open(name).map_err(|error| format!("--log-outputs {name:?}: {error}")))
         .collect::<Result<_, _>>()?;
     let is_default = flags.log_outputs.iter().all(|name| name == "default" || name == "stderr");
-    start(
-        flags.log_level,
-        flags.log_format,
-        Outputs(outputs),
-        is_default && io::stderr().is_terminal(),
-    );
+    start(flags.log_level, flags.log_format, Outputs(outputs), is_default && stderr_has_colours());
     if rotation.is_some() && cleaners.is_empty() {
         tracing::warn!("--enable-log-rotation has no effect: --log-outputs names no regular file");
     }
@@ -90,7 +85,11 @@ pub fn begin(flags: &Flags) {
 }
 
 pub(crate) fn to_stderr(level: LogLevel, format: LogFormat) {
-    start(level, format, Outputs(vec![Box::new(io::stderr())]), io::stderr().is_terminal());
+    start(level, format, Outputs(vec![Box::new(io::stderr())]), stderr_has_colours());
+}
+
+fn stderr_has_colours() -> bool {
+    anstream::AutoStream::choice(&io::stderr()) != anstream::ColorChoice::Never
 }
 
 fn start(level: LogLevel, format: LogFormat, outputs: Outputs, has_colours: bool) {

@@ -108,7 +108,8 @@ mod tests {
 
     #[test]
     fn backups_expire_by_age_or_count_and_the_rest_are_compressed() {
-        let dir = std::env::temp_dir().join(format!("mettle-log-backups-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path().join("dir");
         let others = ["m.log", "m-2000-01-01T00-00-00.000.txt", "n-2000-01-01T00-00-00.000.log"];
         for (days_max, backups_max, compresses, expected) in [
             (None, None, false, [true, false, true, true]),

@@ -94,9 +94,8 @@ mod tests {
     #[tokio::test]
     async fn the_copy_has_entries_beyond_the_commit_index_and_the_member_does_not() {
         let cluster = "own=http://127.0.0.1:7001,other=http://localhost:2380";
-        let name = format!("mettle-stopped-{}", std::process::id());
-        let folder = std::env::temp_dir().join(name);
-        drop(std::fs::remove_dir_all(&folder));
+        let scratch = tempfile::tempdir().unwrap();
+        let folder = scratch.path().join("folder");
         let platform = real::platform(&folder).unwrap();
         let url = "--initial-advertise-peer-urls=http://127.0.0.1:7001";
         let config_then = config(&["--name=own", url, &format!("--initial-cluster={cluster}")]);
@@ -121,6 +120,5 @@ mod tests {
         store.flush().unwrap();
         let file = platform.disk.state_file(STATE_FILE).unwrap();
         assert_eq!(Store::open(file, identity, crate::fixtures::TINY).unwrap().revision(), 1);
-        std::fs::remove_dir_all(&folder).unwrap();
     }
 }

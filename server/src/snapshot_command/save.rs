@@ -177,26 +177,22 @@ mod tests {
 
     #[test]
     fn only_the_owner_of_the_state_file_may_save() {
-        let dir = std::env::temp_dir().join(format!("mettle-save-{}", std::process::id()));
-        fs::create_dir_all(&dir).unwrap();
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path();
         let state = dir.join(STATE_FILE);
         fs::write(&state, "").unwrap();
         let owner = fs::metadata(&state).unwrap().uid();
-        assert_eq!(check_user(&dir, owner), Ok(()));
-        let refused = check_user(&dir, owner + 1).unwrap_err();
+        assert_eq!(check_user(dir, owner), Ok(()));
+        let refused = check_user(dir, owner + 1).unwrap_err();
         assert!(refused.starts_with(&format!("belongs to user {owner}:")), "{refused}");
-        fs::remove_dir_all(&dir).unwrap();
     }
 
     /// Returns the report on `warnings` warnings and the damaged `keys`, of which the last `lost` have no current value.
     fn report(warnings: usize, keys: &[String], lost: usize) -> String {
         let keys = || keys.iter().cloned().map(Bytes::from);
-        let name =
-            format!("mettle-report-{}-{:?}", std::process::id(), std::thread::current().id());
-        let dir = std::env::temp_dir().join(name);
-        fs::create_dir_all(&dir).unwrap();
-        let file = real::platform(&dir).unwrap().disk.state_file(STATE_FILE).unwrap();
-        fs::remove_dir_all(&dir).unwrap();
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path();
+        let file = real::platform(dir).unwrap().disk.state_file(STATE_FILE).unwrap();
         losses(&Salvaged {
             store: Store::open(file, IDENTITY, StoreLimits::default()).unwrap(),
             damaged: keys().map(|key| (key, Revision { main: 7, sub: 0 })).collect(),

@@ -107,9 +107,6 @@ pub(crate) fn warn(text: &str) {
 
 /// Returns a progress spinner, which is hidden unless stderr is a terminal.
 pub(crate) fn spinner(template: &str) -> ProgressBar {
-    if !stderr_is_terminal() {
-        return ProgressBar::hidden();
-    }
     let style = ProgressStyle::with_template(template).expect("the template is valid");
     let bar = ProgressBar::new_spinner().with_style(style);
     bar.enable_steady_tick(Duration::from_millis(200));
@@ -124,10 +121,5 @@ pub(crate) fn width() -> usize {
 
 /// Returns whether the session is interactive, that is, stdout and stderr are both terminals.
 pub(crate) fn is_terminal() -> bool {
-    std::io::stdout().is_terminal() && stderr_is_terminal()
-}
-
-/// Returns whether stderr is a terminal, so that progress bars can be shown.
-pub(crate) fn stderr_is_terminal() -> bool {
-    std::io::stderr().is_terminal()
+    std::io::stdout().is_terminal() && std::io::stderr().is_terminal()
 }

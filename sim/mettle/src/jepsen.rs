@@ -104,7 +104,7 @@ impl Entries {
             entry["type"] = match outcome {
                 Outcome::Committed => "ok",
                 Outcome::Aborted => "fail",
-                _ => "info",
+                Outcome::Unknown => "info",
             }
             .into();
             entry["value"] = output;

@@ -28,12 +28,13 @@ impl Promised {
 
     /// Fails on an unknown name, and on a promise that this kind of model cannot have.
     pub(crate) fn parse(&self, kind: Kind) -> Result<Promises, String> {
-        let mut promises = Promises::default();
-        promises.isolation = self.isolation.as_deref().map(str::parse).transpose()?;
-        promises.assumptions =
-            self.assume.iter().map(|name| name.parse()).collect::<Result<_, _>>()?;
-        promises.stale_reads_ns = self.stale_reads_ns;
-        promises.lost_writes_ns = self.lost_writes_ns;
+        let mut promises = Promises {
+            isolation: self.isolation.as_deref().map(str::parse).transpose()?,
+            assumptions: self.assume.iter().map(|name| name.parse()).collect::<Result<_, _>>()?,
+            stale_reads_ns: self.stale_reads_ns,
+            lost_writes_ns: self.lost_writes_ns,
+            ..Promises::default()
+        };
         if let Some((promise, models)) = promises.misfits(kind.standard()).next() {
             return Err(format!("`{promise}` applies only to {models}"));
         }

@@ -299,11 +299,13 @@ struct Report<'a> {
 
 impl Report<'_> {
     fn details(&self, state: &State, rows: &[Row]) -> Details {
-        let mut details = Details::default();
-        details.annotations = holds::annotations(&state.holds);
-        details.excerpt.clone_from(&self.judged.excerpt);
-        details.cycle = self.checked.cycle();
-        details.allowed = self.checked.tolerated.to_string();
+        let mut details = Details {
+            annotations: holds::annotations(&state.holds),
+            excerpt: self.judged.excerpt.clone(),
+            cycle: self.checked.cycle(),
+            allowed: self.checked.tolerated.to_string(),
+            ..Details::default()
+        };
         for crash in &state.crashes.all {
             details.annotations.extend(crash.lost.as_ref().map(|lines| {
                 Annotation::new(

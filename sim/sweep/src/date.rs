@@ -3,6 +3,8 @@
 use std::fmt;
 use std::time::SystemTime;
 
+use chrono::{DateTime, Datelike as _};
+
 /// A date in UTC, as the number `YYYYMMDD`. It displays as `YYYY-MM-DD`.
 #[derive(Clone, Copy, Debug)]
 pub struct Date(pub u64);
@@ -15,23 +17,8 @@ impl Date {
 
     /// Returns the date of a time in milliseconds since the Unix epoch.
     pub fn at(unix_ms: u64) -> Date {
-        Date::after(unix_ms / 86_400_000)
-    }
-
-    /// Returns the date that is `days` days after 1970-01-01.
-    fn after(days: u64) -> Date {
-        // This computation starts years in March, so that the leap day is the last day of a year.
-        let days = days + 719_468;
-        let (era, day) = (days / 146_097, days % 146_097);
-        let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-        let day = day - (365 * year + year / 4 - year / 100);
-        let month = (5 * day + 2) / 153;
-        let day = day - (153 * month + 2) / 5 + 1;
-        let (year, month) = match month {
-            0..10 => (400 * era + year, month + 3),
-            _ => (400 * era + year + 1, month - 9),
-        };
-        Date(year * 10_000 + month * 100 + day)
+        let date = DateTime::from_timestamp_millis(unix_ms as i64).unwrap_or_default();
+        Date(date.year() as u64 * 10_000 + u64::from(date.month() * 100 + date.day()))
     }
 }
 
@@ -53,7 +40,7 @@ mod tests {
 
     #[test]
     fn days_become_dates() {
-        let dates = [0, 11_016, 20_453, 20_454].map(|days| Date::after(days).to_string());
+        let dates = [0, 11_016, 20_453, 20_454].map(|days| Date::at(days * 86_400_000).to_string());
         assert_eq!(dates, ["1970-01-01", "2000-02-29", "2025-12-31", "2026-01-01"]);
     }
 }

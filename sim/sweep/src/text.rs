@@ -17,11 +17,7 @@ pub fn digest(bytes: &[u8]) -> String {
 
 /// Quotes a word for the shell, if it needs that.
 pub fn shell_word(word: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "/._-+=:,@%".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
+    shlex::Quoter::new().allow_nul(true).quote(word).expect("only a NUL is an error").into_owned()
 }
 
 /// Returns a command that can be pasted into a shell.

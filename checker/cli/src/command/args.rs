@@ -142,14 +142,14 @@ impl Args {
 
     /// Returns what the recorded system promises.
     pub(crate) fn promises(&self) -> Promises {
-        let mut promises = Promises::default();
-        promises.isolation = self.isolation;
-        promises.assumptions.clone_from(&self.assume);
-        promises.stale_reads_ns = self.stale_reads_ms.map(|ms| ms.saturating_mul(1_000_000));
-        promises.lost_writes_ns = self.lost_writes_ms.map(|ms| ms.saturating_mul(1_000_000));
-        promises.total = self.total;
-        promises.allows_negative_balances = self.negative_balances;
-        promises
+        Promises {
+            isolation: self.isolation,
+            assumptions: self.assume.clone(),
+            stale_reads_ns: self.stale_reads_ms.map(|ms| ms.saturating_mul(1_000_000)),
+            lost_writes_ns: self.lost_writes_ms.map(|ms| ms.saturating_mul(1_000_000)),
+            total: self.total,
+            allows_negative_balances: self.negative_balances,
+        }
     }
 
     /// Names an option that the model would ignore.

@@ -41,7 +41,7 @@ impl Exit {
 
 impl Checked {
     /// Reads and checks the history at `path`.
-    pub(crate) fn of(path: &Path, args: &Args, progress: &Progress<'_>) -> Self {
+    pub(crate) fn of(path: &Path, args: &Args, progress: &Progress) -> Self {
         progress.show("reading");
         let input = import::open_with_context(path, args.format(), args.limits(), &args.settings());
         let input = input.and_then(|(mut input, context)| {

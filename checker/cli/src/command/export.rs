@@ -30,7 +30,7 @@ impl ExportFormat {
 pub(crate) fn history(file: &Path, input: Recording) -> Result<History, ReadError> {
     match input {
         Recording::Etcd { history, .. } => Ok(history),
-        _ => Err(ReadError {
+        Recording::Log(_) => Err(ReadError {
             file: file.display().to_string(),
             line: None,
             cause: "is a Jepsen-style log, not an etcd history".to_owned(),

@@ -195,7 +195,7 @@ fn row(
     let (outcome, say) = match outcome {
         Outcome::Committed => (history::Outcome::Ok, "done"),
         Outcome::Aborted => (history::Outcome::Fail, "failed"),
-        _ => (history::Outcome::Unknown, "no response"),
+        Outcome::Unknown => (history::Outcome::Unknown, "no response"),
     };
     Row {
         id,

@@ -35,9 +35,7 @@ impl Specification for Bank {
     }
 
     fn promises(&self) -> Promises {
-        let mut promises = Promises::default();
-        promises.allows_negative_balances = self.may_overdraw;
-        promises
+        Promises { allows_negative_balances: self.may_overdraw, ..Promises::default() }
     }
 
     fn initial(&self) -> Vec<i64> {

@@ -22,7 +22,9 @@ pub(crate) fn is_legal<S: Specification>(specification: &S, history: &[Operation
             let states = match operation.outcome {
                 Outcome::Committed => specification.successors(&state, operation),
                 Outcome::Aborted => Vec::new(),
-                _ => specification.effects(&state, operation).into_iter().map(|it| it.0).collect(),
+                Outcome::Unknown => {
+                    specification.effects(&state, operation).into_iter().map(|it| it.0).collect()
+                }
             };
             let next = states.into_iter().map(|state| (done | (1 << index), state));
             pending.extend(next.filter(|next| visited.insert(next.clone())));

@@ -167,7 +167,7 @@ impl<S: Specification> System<'_, S> {
         match self.history[index].outcome {
             Outcome::Committed => self.acknowledge(index, damage, earlier),
             Outcome::Aborted => {}
-            _ => match self.random.below(3) {
+            Outcome::Unknown => match self.random.below(3) {
                 0 => self.apply(index),
                 1 => self.delayed.push(index),
                 _ => {}

@@ -71,9 +71,11 @@ fn history(model: Model, lags: bool, loses: bool, random: &mut Random) -> Histor
 }
 
 fn reasons(lags: bool, loses: bool, is_promised: bool) -> Vec<String> {
-    let mut promises = Promises::default();
-    promises.stale_reads_ns = (lags && is_promised).then_some(WINDOW);
-    promises.lost_writes_ns = (loses && is_promised).then_some(WINDOW);
+    let promises = Promises {
+        stale_reads_ns: (lags && is_promised).then_some(WINDOW),
+        lost_writes_ns: (loses && is_promised).then_some(WINDOW),
+        ..Promises::default()
+    };
     let seeds = |model| (0..100).map(move |seed| (model, seed));
     let reason = |(model, seed)| {
         let verdict = history(model, lags, loses, &mut Random(seed)).check(&promises);

@@ -60,7 +60,7 @@ pub(crate) fn compare_all() {
     if arguments.peer.is_empty() {
         arguments
             .peer
-            .push(etcd_on_path().expect("etcd is not on PATH: pass its path with --peer"));
+            .push(which::which("etcd").expect("etcd is not on PATH: pass it with --peer"));
     }
     let empty = |peer: &PathBuf| Table { version: version(peer), rows: Vec::new() };
     let mut tables: Vec<Table> = arguments.peer.iter().map(empty).collect();
@@ -88,11 +88,6 @@ pub(crate) fn compare_all() {
     } else {
         print!("{page}");
     }
-}
-
-fn etcd_on_path() -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    std::env::split_paths(&path).map(|dir| dir.join("etcd")).find(|file| file.is_file())
 }
 
 /// Returns the version that `etcd --version` prints.

@@ -43,13 +43,12 @@ mod tests {
 
     #[test]
     fn every_parent_with_a_new_entry_is_synced() {
-        let root = std::env::temp_dir();
-        let outer = root.join(format!("mettle-new-directory-{}", std::process::id()));
+        let root = tempfile::tempdir().unwrap();
+        let outer = root.path().join("new");
         let inner = outer.join("data");
-        assert_eq!(parents_of_missing(&inner), [outer.as_path(), root.as_path()]);
+        assert_eq!(parents_of_missing(&inner), [outer.as_path(), root.path()]);
         create_dir_durably(&inner).unwrap();
         assert!(parents_of_missing(&inner).is_empty());
-        std::fs::remove_dir_all(&outer).unwrap();
         assert_eq!(parents_of_missing(Path::new("default.etcd")), [Path::new(".")]);
     }
 }

@@ -209,7 +209,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_stale_socket_file_is_replaced() {
-        let dir = std::env::temp_dir().join(format!("mettle-socket-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path().join("dir");
         let net = platform(&dir).unwrap().net;
         let (placeholder, path) = ("[100::8]:1".parse().unwrap(), dir.join("s"));
         net.named(placeholder, &format!("unix://{}", path.display()));
@@ -228,12 +229,12 @@ mod tests {
         assert_eq!((&heard, from), (b"hello", placeholder));
         drop(listener);
         assert!(!path.exists());
-        std::fs::remove_dir_all(dir).unwrap();
     }
 
     #[tokio::test]
     async fn a_name_is_resolved_on_each_connect() {
-        let dir = std::env::temp_dir().join(format!("mettle-net-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path().join("dir");
         let net = platform(&dir).unwrap().net;
         let listener = net.listen(([127, 0, 0, 1], 0).into()).await.unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -243,6 +244,5 @@ mod tests {
             assert_eq!(net.connect(placeholder).await.is_ok(), is_reached, "{name}");
             assert_eq!(net.place_of(placeholder), format!("{name}:{port}"));
         }
-        std::fs::remove_dir_all(dir).unwrap();
     }
 }

@@ -148,11 +148,11 @@ mod tests {
 
     #[test]
     fn read_ahead_is_never_stale() {
-        let path = std::env::temp_dir().join(format!("mettle-state-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let path = scratch.path().join("file");
         let mut options = fs::OpenOptions::new();
         let options = options.read(true).write(true).create(true).truncate(true);
         let file = RealStateFile::new(options.open(&path).unwrap(), Syncs::Real);
-        fs::remove_file(path).unwrap();
         let mut wanted: Vec<u8> = (0..AHEAD_BYTES * 3 + 100).map(|at| (at / 4096) as u8).collect();
         file.write(0, &wanted).unwrap();
         let read = |offset: usize, len: usize| {

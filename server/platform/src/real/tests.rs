@@ -1,45 +1,24 @@
 //! Tests of the real platform, using a temporary directory and loopback sockets.
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
+use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::{Open, Platform, blocking, reading, timeout};
 
-/// A directory that is removed when the test ends.
-struct TempDir(PathBuf);
-
-impl TempDir {
-    fn new() -> TempDir {
-        static NEXT: AtomicU32 = AtomicU32::new(0);
-        let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let name = format!("mettle-platform-{}-{number}", std::process::id());
-        let path = std::env::temp_dir().join(name);
-        drop(std::fs::remove_dir_all(&path));
-        TempDir(path)
-    }
-
-    fn platform(&self) -> Platform {
-        super::platform(&self.0).unwrap()
-    }
-}
-
-impl Drop for TempDir {
-    fn drop(&mut self) {
-        drop(std::fs::remove_dir_all(&self.0));
-    }
+fn platform_in(dir: &TempDir) -> Platform {
+    super::platform(dir.path()).unwrap()
 }
 
 #[tokio::test]
 async fn a_synced_write_is_read_back_whether_or_not_it_is_whole_pages() {
-    let dir = TempDir::new();
-    let file = dir.platform().disk.open("f", Open::Create).await.unwrap();
+    let dir = TempDir::new().unwrap();
+    let file = platform_in(&dir).disk.open("f", Open::Create).await.unwrap();
     let mut wanted = Vec::new();
     // Each write overwrites bytes that the previous read left in the page cache.
     for (offset, len) in [(0, 8192), (4096, (2 << 20) + 4096), (8192, 100), (1, 4096), (0, 4096)] {
@@ -53,8 +32,8 @@ async fn a_synced_write_is_read_back_whether_or_not_it_is_whole_pages() {
 
 #[tokio::test]
 async fn files_are_written_read_cut_renamed_and_listed() {
-    let dir = TempDir::new();
-    let disk = dir.platform().disk;
+    let dir = TempDir::new().unwrap();
+    let disk = platform_in(&dir).disk;
     assert_eq!(disk.list("a").await.err().unwrap().kind(), io::ErrorKind::NotFound);
     disk.create_dir("a/b").await.unwrap();
     disk.create_dir("a/b").await.unwrap();
@@ -83,8 +62,8 @@ async fn files_are_written_read_cut_renamed_and_listed() {
 
 #[tokio::test]
 async fn paths_out_of_the_directory_are_refused() {
-    let dir = TempDir::new();
-    let disk = dir.platform().disk;
+    let dir = TempDir::new().unwrap();
+    let disk = platform_in(&dir).disk;
     for path in ["../x", "/etc/passwd", "a/../../x", "./x"] {
         let refused = disk.open(path, Open::Create).await.err().unwrap();
         assert_eq!(refused.kind(), io::ErrorKind::InvalidInput, "{path}");
@@ -93,8 +72,8 @@ async fn paths_out_of_the_directory_are_refused() {
 
 #[tokio::test]
 async fn a_second_server_does_not_get_the_lock() {
-    let dir = TempDir::new();
-    let (first, second) = (dir.platform().disk, dir.platform().disk);
+    let dir = TempDir::new().unwrap();
+    let (first, second) = (platform_in(&dir).disk, platform_in(&dir).disk);
     first.lock().await.unwrap();
     first.lock().await.unwrap();
     let refused = second.lock().await.err().unwrap();
@@ -106,8 +85,8 @@ async fn a_second_server_does_not_get_the_lock() {
 
 #[tokio::test]
 async fn blocking_work_runs_in_order_and_returns_its_value() {
-    let dir = TempDir::new();
-    let disk = dir.platform().disk;
+    let dir = TempDir::new().unwrap();
+    let disk = platform_in(&dir).disk;
     let order = Arc::new(std::sync::Mutex::new(Vec::new()));
     let jobs = (0..10).map(|number| {
         let order = Arc::clone(&order);
@@ -123,8 +102,8 @@ async fn blocking_work_runs_in_order_and_returns_its_value() {
 
 #[tokio::test]
 async fn a_panic_in_blocking_work_reaches_the_caller() {
-    let dir = TempDir::new();
-    let disk = dir.platform().disk;
+    let dir = TempDir::new().unwrap();
+    let disk = platform_in(&dir).disk;
     let task = tokio::spawn(disk.run(Box::new(|| panic!("halt"))));
     assert!(task.await.unwrap_err().is_panic());
     assert_eq!(blocking(&disk, || 7).await, 7, "the worker thread must survive a panic");
@@ -132,8 +111,8 @@ async fn a_panic_in_blocking_work_reaches_the_caller() {
 
 #[tokio::test]
 async fn the_state_file_keeps_what_the_store_writes() {
-    let dir = TempDir::new();
-    let disk = dir.platform().disk;
+    let dir = TempDir::new().unwrap();
+    let disk = platform_in(&dir).disk;
     let file = disk.state_file("store").unwrap();
     assert_eq!(file.size().unwrap(), 0);
     file.set_len(8192).unwrap();
@@ -148,10 +127,10 @@ async fn the_state_file_keeps_what_the_store_writes() {
 
 #[tokio::test]
 async fn a_full_disk_is_reported_as_such() {
-    let dir = TempDir::new();
-    let disk = dir.platform().disk;
+    let dir = TempDir::new().unwrap();
+    let disk = platform_in(&dir).disk;
     // `/dev/full` emulates a full disk.
-    std::os::unix::fs::symlink("/dev/full", dir.0.join("file")).unwrap();
+    std::os::unix::fs::symlink("/dev/full", dir.path().join("file")).unwrap();
     let file = disk.open("file", Open::Existing).await.unwrap();
     let error = file.write_at(0, Bytes::from_static(b"x")).await.err().unwrap();
     assert_eq!(error.kind(), io::ErrorKind::StorageFull);
@@ -159,8 +138,8 @@ async fn a_full_disk_is_reported_as_such() {
 
 #[tokio::test]
 async fn streams_carry_bytes_and_a_taken_port_is_named() {
-    let dir = TempDir::new();
-    let net = dir.platform().net;
+    let dir = TempDir::new().unwrap();
+    let net = platform_in(&dir).net;
     let mut listener = net.listen("127.0.0.1:0".parse().unwrap()).await.unwrap();
     let addr = listener.local_addr().unwrap();
     let taken = net.listen(addr).await.err().unwrap();
@@ -178,8 +157,8 @@ async fn streams_carry_bytes_and_a_taken_port_is_named() {
 
 #[tokio::test]
 async fn timers_fire_move_and_bound_other_work() {
-    let dir = TempDir::new();
-    let clock = dir.platform().clock;
+    let dir = TempDir::new().unwrap();
+    let clock = platform_in(&dir).clock;
     let before = clock.now();
     clock.sleep(Duration::from_millis(2)).await;
     assert!(clock.now() - before >= Duration::from_millis(2));
@@ -192,15 +171,15 @@ async fn timers_fire_move_and_bound_other_work() {
 
 #[test]
 fn entropy_does_not_repeat() {
-    let dir = TempDir::new();
-    let entropy = dir.platform().entropy;
+    let dir = TempDir::new().unwrap();
+    let entropy = platform_in(&dir).entropy;
     assert_ne!(entropy.next_u64(), entropy.next_u64());
 }
 
 #[tokio::test]
 async fn a_cancelled_read_is_skipped() {
-    let dir = TempDir::new();
-    let disk = dir.platform().disk;
+    let dir = TempDir::new().unwrap();
+    let disk = platform_in(&dir).disk;
     let readers = super::disk::readers();
     let gate = Arc::new(std::sync::Barrier::new(readers + 1));
     for _ in 0..readers {
@@ -219,8 +198,8 @@ async fn a_cancelled_read_is_skipped() {
 
 #[tokio::test]
 async fn a_read_from_disk_returns_any_range() {
-    let dir = TempDir::new();
-    let file = dir.platform().disk.open("f", Open::Truncate).await.unwrap();
+    let dir = TempDir::new().unwrap();
+    let file = platform_in(&dir).disk.open("f", Open::Truncate).await.unwrap();
     let bytes: Bytes = (0..(1 << 20) + 9000).map(|at: usize| (at % 251) as u8).collect();
     file.write_at(0, bytes.clone()).await.unwrap();
     for (offset, len) in [(0, 4096), (4000, 200), (7, bytes.len()), (bytes.len() + 1, 5)] {

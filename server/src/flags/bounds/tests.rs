@@ -68,14 +68,14 @@ fn the_command_line_wins_bound_by_bound() {
 
 #[test]
 fn a_file_sets_bounds_and_may_not_misspell_them() {
-    let path = std::env::temp_dir().join(format!("mettled-bounds-{}.yml", std::process::id()));
+    let scratch = tempfile::tempdir().unwrap();
+    let path = scratch.path().join("file.yml");
     let file = format!("--config-file={}", path.display());
     let texts = ["bound-values-bytes: 1 GiB\nbound-turn-events: 9\n", "bound-turn-event: 9\n"];
     let [good, misspelt] = texts.map(|text| {
         std::fs::write(&path, text).unwrap();
         limits(&[&file], &[])
     });
-    std::fs::remove_file(&path).unwrap();
     let (good, misspelt) = (good.unwrap(), misspelt.unwrap_err());
     assert_eq!((good.store.values_bytes, good.turn_events), (1 << 30, 9));
     assert!(misspelt.contains("'--bound-turn-events'"), "{misspelt}");

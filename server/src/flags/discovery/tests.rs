@@ -67,7 +67,8 @@ fn a_scheme_decides_on_encryption_and_else_the_flags_of_tls() {
 
 #[test]
 fn a_file_has_a_table_for_the_service() {
-    let path = std::env::temp_dir().join(format!("mettled-discovery-{}.yml", std::process::id()));
+    let scratch = tempfile::tempdir().unwrap();
+    let path = scratch.path().join("file.yml");
     let text = "
 discovery:
 initial-cluster:
@@ -82,7 +83,6 @@ discovery-config:
 ";
     std::fs::write(&path, text).unwrap();
     let settings = v3(&[&format!("--config-file={}", path.display())]);
-    std::fs::remove_file(&path).unwrap();
     assert_eq!((settings.token.as_str(), settings.dial_timeout.as_secs()), ("t", 3));
     assert_eq!(settings.request_timeout, DEFAULT_TIMEOUT);
     assert_eq!(settings.endpoints[1].origin, "https://b:1/");

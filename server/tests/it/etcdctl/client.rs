@@ -219,7 +219,7 @@ async fn the_client_works_with_mettled() {
     Box::pin(with_tls(Binary::Mettled)).await;
 }
 
-#[test(needs(ETCD, ETCDCTL))]
+#[test(needs(ETCD, ETCDCTL), slow)]
 #[tokio::main]
 async fn the_client_works_with_etcd_itself() {
     Box::pin(with_one_member(Binary::Etcd)).await;

@@ -2,16 +2,15 @@
 
 use std::io::{Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use mettle_server::platform::{Clock, Net};
 use mettle_server::transport::{Channel, Settings};
 use mettle_testing::Need;
-pub(crate) use mettle_testing::needs::on_path;
+pub(crate) use mettle_testing::needs::which;
 
 use crate::ports::free_addrs;
 
@@ -39,7 +38,7 @@ impl Binary {
             Binary::Earlier => {
                 std::env::var_os(EARLIER).expect("the test declares this need").into()
             }
-            Binary::Etcd => on_path("etcd").expect("the test declares this need"),
+            Binary::Etcd => which("etcd").expect("the test declares this need"),
         }
     }
 }
@@ -115,7 +114,7 @@ impl Cluster {
     pub(crate) fn restore_member(&self, n: usize, tool: Binary, file: &str, flags: &[&str]) {
         let binary = match tool {
             Binary::Mettled | Binary::Earlier => self.binary.path(),
-            Binary::Etcd => on_path("etcdctl").expect("the test declares this need"),
+            Binary::Etcd => which("etcdctl").expect("the test declares this need"),
         };
         let mut restore = Command::new(binary);
         restore.env_clear().env("ETCDCTL_API", "3").args(["snapshot", "restore", file]);
@@ -125,11 +124,7 @@ impl Cluster {
 
     /// Allocates names, addresses and a directory for `size` members, without starting them.
     fn declare(binary: Binary, size: usize) -> Cluster {
-        static STARTED: AtomicU32 = AtomicU32::new(0);
-        let number = STARTED.fetch_add(1, Ordering::Relaxed);
-        let name = format!("{binary:?}-{}-{number}", std::process::id());
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        std::fs::create_dir_all(&dir).unwrap();
+        let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap().keep();
         let addrs = free_addrs(2 * size);
         let members = (0..size)
             .map(|n| Member {
@@ -372,7 +367,7 @@ impl Cluster {
     }
 
     fn etcdctl_command(&self, arguments: &[&str]) -> Command {
-        let mut command = Command::new(on_path("etcdctl").expect("the test declares this need"));
+        let mut command = Command::new(which("etcdctl").expect("the test declares this need"));
         command.env_clear().env("ETCDCTL_API", "3");
         if !arguments.iter().any(|argument| argument.starts_with("endpoints=")) {
             command.arg(format!("--endpoints={}", self.members[0].client));

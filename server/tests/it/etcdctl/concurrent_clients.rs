@@ -1,6 +1,5 @@
 //! Tests that 64 concurrent clients see no errors or hangs, and that killing the leader stalls them for one election.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -82,15 +81,14 @@ impl Load {
     }
 }
 
-fn platform(name: &str) -> Platform {
-    let name = format!("{name}-{}", std::process::id());
-    real::platform(&Path::new(env!("CARGO_TARGET_TMPDIR")).join(name)).unwrap()
+fn platform() -> Platform {
+    real::platform(env!("CARGO_TARGET_TMPDIR").as_ref()).unwrap()
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 #[tokio::main(flavor = "current_thread")]
 async fn sixty_four_clients_lose_no_request() {
-    let platform = platform("pressure");
+    let platform = platform();
     let cluster = Cluster::start(Binary::Mettled, 3);
     let load = Load::start(&cluster, &platform);
     platform.clock.sleep(Duration::from_secs(5)).await;
@@ -104,7 +102,7 @@ async fn sixty_four_clients_lose_no_request() {
 #[test(needs(ETCDCTL), slow)]
 #[tokio::main(flavor = "current_thread")]
 async fn a_killed_leader_under_load_costs_one_election() {
-    let platform = platform("pressure-kill");
+    let platform = platform();
     let mut cluster = Cluster::start(Binary::Mettled, 3);
     let load = Load::start(&cluster, &platform);
     platform.clock.sleep(Duration::from_secs(2)).await;

@@ -1,6 +1,5 @@
 //! Tests that `/metrics` exports the metrics that common etcd dashboards and alerts use, and compares them with etcd's.
 
-use std::path::Path;
 use std::time::Duration;
 
 use mettle_api::etcdserverpb as pb;
@@ -60,9 +59,9 @@ const COUNTED: [(&str, u64); 7] = [
 #[test(needs(ETCD, ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
 async fn the_metrics_that_dashboards_use_are_exported() {
-    let dir =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("dashboard-{}", std::process::id()));
-    let Platform { net, clock, .. } = real::platform(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let Platform { net, clock, .. } = real::platform(dir).unwrap();
     for binary in [Binary::Etcd, Binary::Mettled] {
         let cluster = Cluster::start(binary, 3);
         let leader = cluster.leader();
@@ -93,7 +92,6 @@ async fn the_metrics_that_dashboards_use_are_exported() {
             assert!(page.lines().any(|sample| sample == line), "{binary:?} does not export {line}");
         }
     }
-    let _ = std::fs::remove_dir_all(dir);
 }
 
 /// Returns the value of a metric that has no labels.
@@ -107,9 +105,9 @@ fn value(cluster: &Cluster, member: usize, name: &str) -> u64 {
 #[test(needs(ETCD, ETCDCTL), slow)]
 #[tokio::main(flavor = "current_thread")]
 async fn counters_grow_as_etcds_do() {
-    let dir =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("counters-{}", std::process::id()));
-    let Platform { clock, .. } = real::platform(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let Platform { clock, .. } = real::platform(dir).unwrap();
     for binary in [Binary::Etcd, Binary::Mettled] {
         let mut cluster = Cluster::start(binary, 3);
         let leader = cluster.leader();
@@ -147,5 +145,4 @@ async fn counters_grow_as_etcds_do() {
         let slow = value(&cluster, leader, "etcd_server_slow_read_indexes_total");
         assert!(slow > 0, "{binary:?}");
     }
-    let _ = std::fs::remove_dir_all(dir);
 }

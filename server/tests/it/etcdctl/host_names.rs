@@ -11,9 +11,8 @@ use std::process::{Child, Command, Stdio};
 
 use mettle_testing::Need;
 
-use super::cluster::{on_path, wait_until};
+use super::cluster::{wait_until, which};
 use super::tls::{Members, authority, certify_for};
-use crate::boot::temp_dir;
 use crate::ports::free_addrs;
 
 /// Shell command that mounts the test's resolver files over the system's, and then executes its arguments.
@@ -38,8 +37,7 @@ struct Named {
 impl Named {
     /// Sets up the files. The last member's host name does not resolve yet.
     fn new() -> Named {
-        let dir = temp_dir(&format!("names-{}", std::process::id()));
-        std::fs::create_dir_all(&dir).unwrap();
+        let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap().keep();
         certify_for(&dir, "member", "*.peers.test", &authority(&dir, "ca"));
         // Resolve from the hosts file only, so that no DNS query leaves the machine.
         std::fs::write(dir.join("nsswitch"), "hosts: files\n").unwrap();
@@ -91,7 +89,7 @@ impl Named {
 
     /// Asserts that a write through member `n` succeeds, which requires two-way contact with a quorum.
     fn takes_part(&self, n: usize) {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
+        let mut etcdctl = Command::new(which("etcdctl").expect("the test declares this need"));
         etcdctl.env_clear().env("ETCDCTL_API", "3").arg("--command-timeout=2s");
         etcdctl.arg(format!("--endpoints={}", self.clients[n])).args(["put", "k", "v"]);
         let is_written = wait_until(|| etcdctl.output().unwrap().status.success());

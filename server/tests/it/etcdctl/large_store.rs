@@ -1,7 +1,5 @@
 //! Migrates 100,000 keys with leases and history from etcd to `mettled`, and back.
 
-use std::path::Path;
-
 use futures_util::future::join_all;
 use mettle_api::etcdserverpb as pb;
 use mettle_api::etcdserverpb::kv_client::KvClient;
@@ -123,8 +121,9 @@ async fn content(cluster: &Cluster, platform: &Platform) -> Content {
 #[test(needs(ETCD, ETCDCTL), slow)]
 #[tokio::main(flavor = "current_thread")]
 async fn a_large_store_migrates_from_etcd_and_back() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("large-{}", std::process::id()));
-    let platform = real::platform(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let platform = real::platform(dir).unwrap();
     let etcd = Cluster::start(Binary::Etcd, 1);
     fill(&etcd.channel(0, &platform.net, &platform.clock)).await;
     let before = content(&etcd, &platform).await;
@@ -141,5 +140,4 @@ async fn a_large_store_migrates_from_etcd_and_back() {
     let back = Cluster::restore(Binary::Etcd, 1, &file);
     assert_eq!(content(&back, &platform).await, before);
     drop((etcd, ours, back));
-    let _ = std::fs::remove_dir_all(dir);
 }

@@ -1,7 +1,6 @@
 //! Tests that no acknowledged write was lost when the leader, and then every member, is killed under load.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -82,8 +81,9 @@ pub(super) async fn all_keys(
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
 async fn no_acknowledged_write_is_lost_when_members_are_killed() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("load-{}", std::process::id()));
-    let platform = real::platform(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let platform = real::platform(dir).unwrap();
     let mut cluster = Cluster::start(Binary::Mettled, 3);
     let channels: Vec<Channel> =
         (0..3).map(|n| cluster.channel(n, &platform.net, &platform.clock)).collect();
@@ -120,5 +120,4 @@ async fn no_acknowledged_write_is_lost_when_members_are_killed() {
         assert_eq!(all_keys(&cluster, n, &platform).await, first);
     }
     drop(cluster);
-    let _ = std::fs::remove_dir_all(dir);
 }

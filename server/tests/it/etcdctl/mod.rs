@@ -59,7 +59,7 @@ const SCRIPTS: [&str; 2] = [
     concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/etcdctl/upkeep.script"),
 ];
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn one_member_responds_to_etcdctl_as_etcd_does() {
     run_scripts(Binary::Mettled);
 }
@@ -73,7 +73,7 @@ fn three_members_respond_to_etcdctl_as_etcd_does() {
     leadership_is_transferred(&cluster);
 }
 
-#[test(needs(ETCD, ETCDCTL))]
+#[test(needs(ETCD, ETCDCTL), slow)]
 fn etcd_itself_prints_what_the_script_says() {
     run_scripts(Binary::Etcd);
 }

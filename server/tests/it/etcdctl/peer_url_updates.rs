@@ -3,12 +3,12 @@
 //! `member update` runs before the member restarts. In between, peers must still reach the member at its old address.
 
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use tokio::net::TcpSocket;
 
-use super::cluster::{on_path, wait_until};
+use super::cluster::{wait_until, which};
 use super::tls::{Members, authority, certify};
 
 /// Number of `wait_until` timeouts to allow per command, for busy machines.
@@ -39,12 +39,8 @@ fn reserve(reserved: &mut Vec<TcpSocket>) -> SocketAddr {
 
 impl Trio {
     /// Starts the members and waits until all of them replicate writes.
-    fn start(name: &str) -> Trio {
-        let name = format!("{name}-{}", std::process::id());
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-        // A failed run with the same process id may have left its files.
-        let _ = std::fs::remove_dir_all(&dir);
-        std::fs::create_dir_all(&dir).unwrap();
+    fn start() -> Trio {
+        let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap().keep();
         certify(&dir, "member", &authority(&dir, "ca"));
         let mut reserved = Vec::new();
         let mut three = || -> [SocketAddr; 3] { std::array::from_fn(|_| reserve(&mut reserved)) };
@@ -83,7 +79,7 @@ impl Trio {
 
     /// Retries etcdctl against member `n` until it succeeds and its output contains `wanted`. Returns the output.
     fn run(&self, n: usize, arguments: &[&str], wanted: &str) -> String {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
+        let mut etcdctl = Command::new(which("etcdctl").expect("the test declares this need"));
         etcdctl.env_clear().env("ETCDCTL_API", "3").arg("--command-timeout=2s");
         etcdctl.arg(format!("--endpoints={}", self.clients[n])).args(arguments);
         let mut text = String::new();
@@ -157,7 +153,7 @@ impl Trio {
 
 #[test(needs(ETCDCTL))]
 fn a_member_that_moves_takes_part_at_its_old_address_and_then_at_its_new_one() {
-    let mut trio = Trio::start("one-moves");
+    let mut trio = Trio::start();
     trio.announce(&[0]);
     trio.all_take_part("updated");
     trio.restart_elsewhere(0);
@@ -168,7 +164,7 @@ fn a_member_that_moves_takes_part_at_its_old_address_and_then_at_its_new_one() {
 /// After the update, a majority of the members do not listen on their listed peer URLs.
 #[test(needs(ETCDCTL))]
 fn the_cluster_serves_after_two_of_three_peer_urls_are_updated() {
-    let trio = Trio::start("two-move");
+    let trio = Trio::start();
     trio.announce(&[0, 1]);
     trio.all_take_part("updated");
     trio.end();

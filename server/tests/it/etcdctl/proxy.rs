@@ -215,7 +215,7 @@ async fn the_proxy_works_with_mettled() {
     in_front_of(Binary::Mettled).await;
 }
 
-#[test(needs(ETCD, ETCDCTL))]
+#[test(needs(ETCD, ETCDCTL), slow)]
 #[tokio::main]
 async fn the_proxy_works_with_etcd_itself() {
     in_front_of(Binary::Etcd).await;

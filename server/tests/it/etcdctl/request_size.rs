@@ -1,6 +1,5 @@
 //! Tests that `mettled` and etcd return the same status code and message for requests near the size limits.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -120,13 +119,12 @@ async fn slack(channel: &Channel) -> usize {
 
 /// Runs `calls` against a single-member cluster of `binary`.
 async fn of<T>(binary: Binary, calls: impl AsyncFnOnce(Channel, Arc<dyn Clock>) -> T) -> T {
-    let name = format!("size-{binary:?}-{}", std::process::id());
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
-    let Platform { net, clock, .. } = real::platform(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let Platform { net, clock, .. } = real::platform(dir).unwrap();
     let cluster = Cluster::start(binary, 1);
     let result = calls(cluster.channel(0, &net, &clock), clock).await;
     drop(cluster);
-    let _ = std::fs::remove_dir_all(dir);
     result
 }
 

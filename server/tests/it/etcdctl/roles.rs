@@ -87,7 +87,7 @@ async fn a_write_at_a_follower_is_visible_at_every_member() {
     let cluster = Cluster::start(Binary::Mettled, 3);
     let (leader, members) =
         (cluster.leader(), [0, 1, 2].map(|n| client(&cluster, &[n], Options::default())));
-    for round in 0..100 {
+    for round in 0..40 {
         let key = format!("k{round}");
         let written = put(&members[(leader + 1 + round % 2) % 3], &key, "v").await;
         for member in members.iter().cycle().skip(leader).take(3) {

@@ -1,6 +1,5 @@
 //! Tests gRPC behaviour that etcdctl does not exercise: size limits, health and streams.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use mettle_api::etcdserverpb as pb;
@@ -19,18 +18,17 @@ use super::cluster::{Binary, Cluster, wait_until};
 
 const MIB: usize = 1 << 20;
 
-fn start(name: &str) -> (Cluster, Channel, PathBuf) {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-    let platform = real::platform(&dir).unwrap();
+fn start() -> (Cluster, Channel) {
+    let platform = real::platform(env!("CARGO_TARGET_TMPDIR").as_ref()).unwrap();
     let cluster = Cluster::start(Binary::Mettled, 1);
     let channel = cluster.channel(0, &platform.net, &platform.clock);
-    (cluster, channel, dir)
+    (cluster, channel)
 }
 
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
 async fn request_size_is_limited_and_response_size_is_not() {
-    let (cluster, channel, dir) = start("sizes");
+    let (cluster, channel) = start();
     let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
     let put = |key: String, bytes: usize| pb::PutRequest {
         key: key.into(),
@@ -49,13 +47,12 @@ async fn request_size_is_limited_and_response_size_is_not() {
     assert_eq!(found.count, 12);
     assert!(found.kvs.iter().all(|kv| kv.value.len() == 3 * MIB / 2 - 64));
     drop(cluster);
-    let _ = std::fs::remove_dir_all(dir);
 }
 
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
 async fn a_member_reports_health_and_unimplemented_methods() {
-    let (cluster, channel, dir) = start("services");
+    let (cluster, channel) = start();
     let mut health = HealthClient::new(channel.clone());
     let whole = HealthCheckRequest::default();
     let response = health.check(whole.clone()).await.unwrap().into_inner();
@@ -69,15 +66,15 @@ async fn a_member_reports_health_and_unimplemented_methods() {
     assert_eq!(refused.code(), Code::FailedPrecondition);
     assert_eq!(refused.message(), "etcdserver: root user does not exist");
     drop(cluster);
-    let _ = std::fs::remove_dir_all(dir);
 }
 
 /// clientv3 sets `hasleader` on its keep-alive stream, and switches to another member when the stream fails.
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
 async fn a_keep_alive_stream_that_requires_a_leader_fails_without_one() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("leader-{}", std::process::id()));
-    let platform = real::platform(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let platform = real::platform(dir).unwrap();
     let mut cluster = Cluster::start(Binary::Mettled, 3);
     let mut leases = LeaseClient::new(cluster.channel(0, &platform.net, &platform.clock));
     let grant = pb::LeaseGrantRequest { id: 7, ttl: 60 };
@@ -93,13 +90,12 @@ async fn a_keep_alive_stream_that_requires_a_leader_fails_without_one() {
     let ended = ended.expect("the stream must fail without a leader").unwrap_err();
     assert_eq!((ended.code(), ended.message()), (Code::Unavailable, "etcdserver: no leader"));
     drop(cluster);
-    let _ = std::fs::remove_dir_all(dir);
 }
 
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
 async fn a_single_member_that_is_starting_serves_calls_that_require_a_leader() {
-    let (mut cluster, channel, dir) = start("starting");
+    let (mut cluster, channel) = start();
     cluster.kill(0);
     cluster.start_member(0);
     wait_until(|| std::net::TcpStream::connect(cluster.client_addr(0)).is_ok()).unwrap();
@@ -107,14 +103,13 @@ async fn a_single_member_that_is_starting_serves_calls_that_require_a_leader() {
     range.metadata_mut().insert("hasleader", "true".parse().unwrap());
     assert_eq!(KvClient::new(channel).range(range).await.unwrap().into_inner().count, 0);
     drop(cluster);
-    let _ = std::fs::remove_dir_all(dir);
 }
 
 /// Five of the values are large, so that the stream has several responses.
 #[test(needs(ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
 async fn a_streamed_range_equals_the_unary_range() {
-    let (cluster, channel, dir) = start("pieces");
+    let (cluster, channel) = start();
     let mut kv = KvClient::new(channel).max_decoding_message_size(usize::MAX);
     for n in 0..100 {
         let value = vec![b'v'; if n % 20 == 10 { 1_000_000 } else { n }].into();
@@ -143,5 +138,4 @@ async fn a_streamed_range_equals_the_unary_range() {
     let refused = kv.range_stream(sorted).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unimplemented);
     drop(cluster);
-    let _ = std::fs::remove_dir_all(dir);
 }

@@ -1,17 +1,15 @@
 //! Tests peers on Unix sockets, and TLS and plaintext clients on the same port.
 
-use std::path::Path;
 use std::process::{Command, Stdio};
 
-use super::cluster::{on_path, wait_until};
+use super::cluster::{wait_until, which};
 use super::tls::Members;
 use crate::ports::free_addrs;
 
 #[test(needs(ETCDCTL))]
 fn peers_use_unix_sockets_and_clients_use_tls_or_plaintext() {
-    let dir =
-        Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("sockets-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
     let addrs = free_addrs(2);
     let start = |n: usize| {
         let clients = format!("http://{0},https://{0}", addrs[n]);
@@ -19,7 +17,7 @@ fn peers_use_unix_sockets_and_clients_use_tls_or_plaintext() {
         Command::new(env!("CARGO_BIN_EXE_mettled"))
             .env_clear()
             // Socket paths have a length limit, so use relative ones.
-            .current_dir(&dir)
+            .current_dir(dir)
             .args(["--name", &format!("m{n}"), "--data-dir", &format!("m{n}"), "--auto-tls"])
             .args(["--listen-client-urls", &clients, "--advertise-client-urls", &clients])
             .args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer])
@@ -35,7 +33,7 @@ fn peers_use_unix_sockets_and_clients_use_tls_or_plaintext() {
             let endpoint = format!("--endpoints={scheme}://{addr}");
             let run = |arguments: &[&str]| {
                 let mut etcdctl =
-                    Command::new(on_path("etcdctl").expect("the test declares this need"));
+                    Command::new(which("etcdctl").expect("the test declares this need"));
                 let etcdctl = etcdctl.env_clear().env("ETCDCTL_API", "3").arg(&endpoint);
                 let tls = ["--insecure-transport=false", "--insecure-skip-tls-verify"];
                 let etcdctl = etcdctl.args(tls.iter().filter(|_| scheme == "https"));
@@ -47,5 +45,4 @@ fn peers_use_unix_sockets_and_clients_use_tls_or_plaintext() {
             assert!(status.starts_with(&format!("{scheme}://{addr}, ")), "{endpoint}: {status}");
         }
     }
-    let _ = std::fs::remove_dir_all(dir);
 }

@@ -8,7 +8,7 @@ use rcgen::{
     KeyIdMethod, KeyPair, RevokedCertParams, SerialNumber, date_time_ymd,
 };
 
-use super::cluster::{on_path, wait_until};
+use super::cluster::{wait_until, which};
 use crate::ports::free_addrs;
 
 /// Writes `NAME.pem` and `NAME.key` for 127.0.0.1, signed by `authority`.
@@ -52,12 +52,12 @@ impl Drop for Members {
 
 #[test(needs(ETCDCTL))]
 fn clients_and_peers_are_encrypted_and_verified() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("tls-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
-    let (ours, other) = (authority(&dir, "ca"), authority(&dir, "other-ca"));
-    certify(&dir, "member", &ours);
-    certify(&dir, "client", &ours);
-    certify(&dir, "stranger", &other);
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let (ours, other) = (authority(dir, "ca"), authority(dir, "other-ca"));
+    certify(dir, "member", &ours);
+    certify(dir, "client", &ours);
+    certify(dir, "stranger", &other);
     let file = |name: &str| dir.join(name).display().to_string();
     let addrs = free_addrs(8);
     let cluster: Vec<String> =
@@ -83,7 +83,7 @@ fn clients_and_peers_are_encrypted_and_verified() {
     };
     let mut members = Members((0..3).map(|n| start(n, 3, "new")).collect());
     let run = |identity: &str, endpoint: String, arguments: &[&str]| {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
+        let mut etcdctl = Command::new(which("etcdctl").expect("the test declares this need"));
         let (certificate, key) =
             (file(&format!("{identity}.pem")), file(&format!("{identity}.key")));
         let args = ["--cacert", &file("ca.pem"), "--cert", &certificate, "--key", &key];
@@ -138,14 +138,14 @@ pub(super) fn revoke(dir: &Path, name: Option<&str>, authority: &Issuer<'_, KeyP
 
 #[test(needs(ETCDCTL))]
 fn clients_are_refused_for_their_names_and_when_they_are_revoked() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("guests-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
-    let ca = authority(&dir, "ca");
-    certify(&dir, "member", &ca);
-    certify_for(&dir, "client", "client.test", &ca);
-    certify_for(&dir, "stolen-one", "client.test", &ca);
-    certify_for(&dir, "elsewhere", "other.test", &ca);
-    revoke(&dir, None, &ca);
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let ca = authority(dir, "ca");
+    certify(dir, "member", &ca);
+    certify_for(dir, "client", "client.test", &ca);
+    certify_for(dir, "stolen-one", "client.test", &ca);
+    certify_for(dir, "elsewhere", "other.test", &ca);
+    revoke(dir, None, &ca);
     let file = |name: &str| dir.join(name).display().to_string();
     let addrs = free_addrs(2);
     let (client, peer) = (format!("https://{}", addrs[0]), format!("http://{}", addrs[1]));
@@ -166,7 +166,7 @@ fn clients_are_refused_for_their_names_and_when_they_are_revoked() {
         .unwrap();
     let _member = Members(vec![member]);
     let put = |identity: &str| {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
+        let mut etcdctl = Command::new(which("etcdctl").expect("the test declares this need"));
         let (certificate, key) =
             (file(&format!("{identity}.pem")), file(&format!("{identity}.key")));
         let args = ["--cacert", &file("ca.pem"), "--cert", &certificate, "--key", &key];
@@ -177,8 +177,7 @@ fn clients_are_refused_for_their_names_and_when_they_are_revoked() {
     wait_until(|| put("client")).expect("a client with an allowed host name must be served");
     assert!(!put("elsewhere"), "a host name that is not allowed must be rejected");
     assert!(put("stolen-one"), "the certificate must be accepted until it is revoked");
-    revoke(&dir, Some("stolen-one"), &ca);
+    revoke(dir, Some("stolen-one"), &ca);
     assert!(!put("stolen-one"), "a revoked certificate must be rejected");
     assert!(put("client"));
-    let _ = std::fs::remove_dir_all(dir);
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::cluster::{Binary, Cluster, on_path, wait_until};
+use super::cluster::{Binary, Cluster, wait_until, which};
 use super::tls::{authority, certify, certify_for};
 use crate::ports::free_addr;
 
@@ -29,8 +29,7 @@ fn start(binary: Binary, more: &[&str]) -> (Cluster, String) {
 
 /// Returns whether the peer port sends any HTTP response to a client that presents the certificate `certificate`.
 fn gets_response(cluster: &Cluster, url: &str, certificate: &str) -> bool {
-    let mut curl =
-        std::process::Command::new(on_path("curl").expect("the test declares this need"));
+    let mut curl = std::process::Command::new(which("curl").expect("the test declares this need"));
     // `--insecure`, because OpenSSL rejects these test certificates: they have the same subject as their CA.
     curl.env_clear().args(["--http1.1", "--max-time", "60", "--insecure"]);
     curl.args(["--cert", &cluster.path(&format!("{certificate}.pem"))]);

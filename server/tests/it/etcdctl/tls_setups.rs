@@ -7,9 +7,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use super::cluster::{on_path, wait_until};
+use super::cluster::{wait_until, which};
 use super::tls::{Members, authority, certify};
-use crate::boot::temp_dir;
 use crate::ports::free_addrs;
 
 /// Returns the command for a member with an HTTPS client URL. Its data and log output go in `dir`.
@@ -31,7 +30,7 @@ fn member(dir: &Path, name: &str, client: SocketAddr, peer: &str) -> Command {
 fn expect_output(addr: SocketAddr, trust: &str, arguments: &[&str], expected: &str) {
     let mut last = None;
     let matched = wait_until(|| {
-        let mut etcdctl = Command::new(on_path("etcdctl").expect("the test declares this need"));
+        let mut etcdctl = Command::new(which("etcdctl").expect("the test declares this need"));
         etcdctl.env_clear().env("ETCDCTL_API", "3").arg(format!("--endpoints=https://{addr}"));
         etcdctl.args([trust, "--insecure-transport=false", "--dial-timeout=5s"]).args(arguments);
         last.insert(etcdctl.output().unwrap()).stdout == expected.as_bytes()
@@ -54,13 +53,13 @@ fn refuses_plaintext(addr: SocketAddr) {
 #[test(needs(ETCDCTL))]
 fn three_members_generate_their_own_certificates() {
     const SKIP_VERIFY: &str = "--insecure-skip-tls-verify";
-    let dir = temp_dir(&format!("auto-tls-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
     let addrs = free_addrs(6);
     let (clients, peers) = addrs.split_at(3);
     let cluster: Vec<String> = (0..3).map(|n| format!("m{n}=https://{}", peers[n])).collect();
     let start = |n: usize| {
-        member(&dir, &format!("m{n}"), clients[n], &format!("https://{}", peers[n]))
+        member(dir, &format!("m{n}"), clients[n], &format!("https://{}", peers[n]))
             .args(["--initial-cluster", &cluster.join(","), "--auto-tls", "--peer-auto-tls"])
             .spawn()
             .unwrap()
@@ -76,17 +75,16 @@ fn three_members_generate_their_own_certificates() {
         refuses_plaintext(*addr);
     }
     drop(members);
-    let _ = std::fs::remove_dir_all(dir);
 }
 
 #[test(needs(ETCDCTL))]
 fn the_environment_names_the_certificate_for_clients() {
-    let dir = temp_dir(&format!("environment-tls-{}", std::process::id()));
-    std::fs::create_dir_all(&dir).unwrap();
-    certify(&dir, "member", &authority(&dir, "ca"));
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    certify(dir, "member", &authority(dir, "ca"));
     let addrs = free_addrs(2);
     let members = Members(vec![
-        member(&dir, "m", addrs[0], &format!("http://{}", addrs[1]))
+        member(dir, "m", addrs[0], &format!("http://{}", addrs[1]))
             .env("ETCD_CERT_FILE", dir.join("member.pem"))
             .env("ETCD_KEY_FILE", dir.join("member.key"))
             .spawn()
@@ -97,5 +95,4 @@ fn the_environment_names_the_certificate_for_clients() {
     expect_output(addrs[0], &trust, &["put", "k", "v"], "OK\n");
     refuses_plaintext(addrs[0]);
     drop(members);
-    let _ = std::fs::remove_dir_all(dir);
 }

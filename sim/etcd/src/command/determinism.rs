@@ -120,7 +120,8 @@ mod tests {
 
     #[test]
     fn the_first_line_that_differs_is_found() {
-        let folder = std::env::temp_dir().join(format!("mettle-same-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let folder = scratch.path().join("folder");
         let folders = ["a", "b"].map(|side| folder.join(side));
         for folder in &folders {
             std::fs::create_dir_all(folder).unwrap();
@@ -131,7 +132,6 @@ mod tests {
         assert_eq!(difference(&folders).unwrap(), None);
         std::fs::write(folders[1].join("history.ndjson"), "one\n").unwrap();
         let found = difference(&folders).unwrap().unwrap();
-        std::fs::remove_dir_all(folder).unwrap();
         assert_eq!(found, "  first difference: history.ndjson line 2\n  - two\n  + (end)");
     }
 }

@@ -62,15 +62,7 @@ pub(super) fn show(
 fn linked(page: &str, report: &Path, folder: &Path) -> String {
     let shown = format!("{}/index.html", report.display().to_string().trim_end_matches('/'));
     let shown = &*printable(&shown);
-    let escaped = |byte: &u8| {
-        if byte.is_ascii_alphanumeric() || b"/-._~".contains(byte) {
-            char::from(*byte).to_string()
-        } else {
-            format!("%{byte:02X}")
-        }
-    };
-    let file = folder.join("index.html");
-    let address: String = file.as_os_str().as_encoded_bytes().iter().map(escaped).collect();
+    let address = mettle_reports::url_path(&folder.join("index.html"));
     page.replace(shown, &format!("\x1b]8;;file://{address}\x1b\\{shown}\x1b]8;;\x1b\\"))
 }
 

@@ -170,6 +170,7 @@ fn a_line_says_what_a_swarm_drew() {
 /// Detecting a disk rollback needs healthy peers, so alongside other faults it would almost always be skipped. Only the
 /// checks of a run with maintenance allow for an unnoticed one.
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_rollback_is_the_only_fault_of_a_run_without_maintenance() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/swarm/damage.toml");
     let swarm = mettle_scenarios::load(path.as_ref(), NAMES).unwrap();

@@ -123,7 +123,7 @@ fn certify(directory: &Path) {
     std::fs::write(directory.join("own.key"), key.serialize_pem()).unwrap();
 }
 
-#[test(needs(ETCD, ETCDCTL))]
+#[test(needs(ETCD, ETCDCTL), slow)]
 fn other_clients_cause_no_violation_and_keep_their_data() {
     let cluster = Cluster::start("shared");
     let lease = cluster.etcdctl("lease grant 600").split(' ').nth(1).unwrap().to_owned();

@@ -92,7 +92,7 @@ fn members_and_runs_can_be_chosen() {
 }
 
 /// The verdict need not be a pass: etcd 3.4 is known to break `watch.bookmarkable`.
-#[test(needs(ETCD))]
+#[test(needs(ETCD), slow)]
 fn a_real_etcd_stays_linearizable_under_faults() {
     let (mut command, folder) = real("etcd", SHORT, Path::new("etcd"));
     command.args(["--server-flag", "--snapshot-count=123456789"]);

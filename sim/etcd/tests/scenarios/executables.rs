@@ -108,11 +108,11 @@ const ON_NEWER_RELEASES: [(&str, i32, &str); 6] = [
 ];
 
 pub(super) fn tests() -> [Test; 4] {
-    let on_path = |test: Test| test.needs(&[ETCD, PTRACE]);
+    let which = |test: Test| test.needs(&[ETCD, PTRACE]);
     [
-        on_path(Test::new(format!("executables::{}", SESSION.name), || SESSION.run())),
-        on_path(Test::new("executables::a replay refuses a changed file", changed_file_is_refused)),
-        on_path(Test::new("executables::an unsynced WAL has data to lose", unsynced_wal_is_lost)),
+        which(Test::new(format!("executables::{}", SESSION.name), || SESSION.run())),
+        which(Test::new("executables::a replay refuses a changed file", changed_file_is_refused)),
+        which(Test::new("executables::an unsynced WAL has data to lose", unsynced_wal_is_lost)),
         Test::new("executables::etcd 3.6 and 3.7", newer_releases).needs(&[NEWER_RELEASES, PTRACE]),
     ]
 }

@@ -42,7 +42,7 @@ pub(crate) fn built(profile: &str) -> Result<PathBuf, Failed> {
     Ok(target().join(profile).join("mettle-sim"))
 }
 
-/// Returns a Cargo command for the simulated build. It inherits the environment, except flags that override the cfgs.
+/// Returns a Cargo command for the simulated build. It inherits the environment, except flags that override the cfg.
 pub(crate) fn cargo(verb: &str, profile: &str) -> Command {
     let mut command = Command::new("cargo");
     command.args([verb, "--profile", profile, "--config", FLAGS, "--target-dir"]).arg(target());

@@ -1,9 +1,9 @@
 //! The parent's side of a debugging session: a private place for the socket, and a relay to the standard streams.
 
-use std::fs::{self, DirBuilder};
+use std::fs::Permissions;
 use std::io::{self, Read, Write};
 use std::net::Shutdown;
-use std::os::unix::fs::DirBuilderExt as _;
+use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::{SocketAddr, UnixStream};
 use std::path::PathBuf;
 use std::thread;
@@ -11,15 +11,13 @@ use std::time::Duration;
 
 use crate::{Output, Request, Target};
 
-/// How many names are tried for the directory. An interrupted replay leaves its own behind.
-const ATTEMPTS: u32 = 100;
 /// The interval at which the relay looks for the socket.
 const CONNECT_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A directory that only this user can enter, because the socket in it shows a program's memory. Dropping removes it.
 #[derive(Debug)]
 pub struct Socket {
-    directory: PathBuf,
+    directory: tempfile::TempDir,
     is_relayed: bool,
 }
 
@@ -31,19 +29,9 @@ impl Socket {
             let reason = format!("cannot create gdb's socket in {}: {error}", parent.display());
             io::Error::new(error.kind(), reason + "; set TMPDIR to another directory")
         };
-        let mut attempt = 0;
-        let directory = loop {
-            let directory = parent.join(format!("mettle-{}-{attempt}", std::process::id()));
-            match DirBuilder::new().mode(0o700).create(&directory) {
-                Ok(()) => break directory,
-                Err(error)
-                    if error.kind() == io::ErrorKind::AlreadyExists && attempt < ATTEMPTS =>
-                {
-                    attempt += 1;
-                }
-                Err(error) => return Err(failed(error)),
-            }
-        };
+        let mut builder = tempfile::Builder::new();
+        builder.prefix("mettle-").permissions(Permissions::from_mode(0o700));
+        let directory = builder.tempdir_in(&parent).map_err(failed)?;
         let socket = Socket { directory, is_relayed };
         let address = SocketAddr::from_pathname(socket.path()).map_err(failed)?;
         if is_relayed {
@@ -53,18 +41,11 @@ impl Socket {
     }
 
     fn path(&self) -> PathBuf {
-        self.directory.join("gdb")
+        self.directory.path().join("gdb")
     }
 
     pub fn request(&self, target: Target) -> Request {
         Request { target, output: Output::Gdb { socket: self.path(), is_relayed: self.is_relayed } }
-    }
-}
-
-impl Drop for Socket {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(self.path());
-        let _ = fs::remove_dir(&self.directory);
     }
 }
 

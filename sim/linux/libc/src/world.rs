@@ -293,12 +293,14 @@ impl World {
     pub fn describe(&self, host: Host) -> NodeStill {
         let leader = traced_leader(host);
         let unsynced = host.member().map(|member| self.disk.with(member, Volume::list_unsynced));
-        let mut still = NodeStill::default();
-        still.name = host.to_string();
-        still.sockets = backend::lock().list_sockets(host);
-        still.processes = leader.map(traced::describe).unwrap_or_default();
-        still.unsynced = unsynced.unwrap_or_default();
-        still
+        let sockets = backend::lock().list_sockets(host);
+        NodeStill {
+            name: host.to_string(),
+            sockets,
+            processes: leader.map(traced::describe).unwrap_or_default(),
+            unsynced: unsynced.unwrap_or_default(),
+            ..NodeStill::default()
+        }
     }
 
     /// Writes a core file of a traced process, and returns the lines that tell how to open it.

@@ -37,14 +37,11 @@ fn digest(bytes: &[u8]) -> String {
     format!("sha256:{}", manifest::hex(&Sha256::digest(bytes)))
 }
 
-struct Scratch(PathBuf);
+struct Scratch(tempfile::TempDir);
 
 impl Scratch {
-    fn new(name: &str) -> Scratch {
-        let directory =
-            std::env::temp_dir().join(format!("mettle-images-{}-{name}", std::process::id()));
-        fs::create_dir_all(&directory).unwrap();
-        Scratch(directory)
+    fn new() -> Scratch {
+        Scratch(tempfile::tempdir().unwrap())
     }
 
     fn configuration(layers: &[Vec<u8>], settings: &serde_json::Value) -> Vec<u8> {
@@ -64,21 +61,15 @@ impl Scratch {
             ("config.json", FILE, configuration),
         ];
         items.extend(names.iter().zip(layers).map(|(name, layer)| (&**name, FILE, &**layer)));
-        fs::write(self.0.join("image.tar"), archive(&items)).unwrap();
-        self.0.join("image.tar")
+        fs::write(self.0.path().join("image.tar"), archive(&items)).unwrap();
+        self.0.path().join("image.tar")
     }
 
     fn open(&self, layers: &[Vec<u8>], settings: &serde_json::Value) -> io::Result<Image> {
         open_in(
             &self.save(layers, &Scratch::configuration(layers, settings)),
-            &self.0.join("cache"),
+            &self.0.path().join("cache"),
         )
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
     }
 }
 
@@ -107,7 +98,7 @@ fn later_layers_replace_remove_and_link_files() {
         ("cache/.wh..wh..opq", FILE, b""),
     ]);
     let settings = json!({"User": "db:db", "Env": ["A=b=c"], "Cmd": null, "Volumes": {"/lib/data/": {}, "/tmp": {}}});
-    let scratch = Scratch::new("layers");
+    let scratch = Scratch::new();
     let image = scratch.open(&[lower, upper], &settings).unwrap();
     assert_eq!(names(&image.root.join("usr/lib")), ["kept", "twin"]);
     assert_eq!(fs::read(image.root.join("usr/lib/twin")).unwrap(), b"new");
@@ -118,8 +109,8 @@ fn later_layers_replace_remove_and_link_files() {
 
 #[test]
 fn no_path_or_link_reaches_outside_the_cache() {
-    let scratch = Scratch::new("escape");
-    let outside = scratch.0.join("outside");
+    let scratch = Scratch::new();
+    let outside = scratch.0.path().join("outside");
     fs::create_dir(&outside).unwrap();
     fs::write(outside.join("victim"), "intact").unwrap();
     let target = outside.as_os_str().as_encoded_bytes();
@@ -146,11 +137,11 @@ fn no_path_or_link_reaches_outside_the_cache() {
 
 #[test]
 fn an_oci_layout_with_compressed_layers_shares_the_cache_of_its_archive() {
-    let scratch = Scratch::new("oci");
+    let scratch = Scratch::new();
     let layers = [archive(&[("program", FILE, b"code")])];
     let mut compressed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     compressed.write_all(&layers[0]).unwrap();
-    let layout = scratch.0.join("layout");
+    let layout = scratch.0.path().join("layout");
     fs::create_dir_all(layout.join("blobs/sha256")).unwrap();
     let store = |bytes: &[u8]| {
         fs::write(layout.join("blobs").join(digest(bytes).replace(':', "/")), bytes).unwrap();
@@ -162,15 +153,15 @@ fn an_oci_layout_with_compressed_layers_shares_the_cache_of_its_archive() {
     let other = json!({"digest": "sha256:00", "platform": {"architecture": "arm64"}});
     let index = json!({"manifests": [other, store(manifest.to_string().as_bytes())]});
     fs::write(layout.join("index.json"), index.to_string()).unwrap();
-    let image = open_in(&layout, &scratch.0.join("cache")).unwrap();
+    let image = open_in(&layout, &scratch.0.path().join("cache")).unwrap();
     assert_eq!(fs::read(image.root.join("program")).unwrap(), b"code");
     assert_eq!(scratch.open(&layers, &json!({})).unwrap().root, image.root);
 }
 
 #[test]
 fn a_bad_image_is_named_and_leaves_nothing_in_the_cache() {
-    let scratch = Scratch::new("bad");
-    let cache = scratch.0.join("cache");
+    let scratch = Scratch::new();
+    let cache = scratch.0.path().join("cache");
     let error = |path: &Path| open_in(path, &cache).unwrap_err().to_string();
     let configuration = Scratch::configuration(&[archive(&[("a", FILE, b"1")])], &json!({}));
     assert!(
@@ -184,8 +175,8 @@ fn a_bad_image_is_named_and_leaves_nothing_in_the_cache() {
     );
     let for_arm = String::from_utf8(configuration).unwrap().replace("amd64", "arm64");
     assert!(error(&scratch.save(&[], for_arm.as_bytes())).contains("built for \"arm64\""));
-    fs::write(scratch.0.join("text"), "no archive".repeat(100)).unwrap();
-    assert!(error(&scratch.0.join("text")).contains("uncompressed tar archive"));
-    let (_, remedy) = open(&scratch.0, "bitnami/redis:7").unwrap_err();
+    fs::write(scratch.0.path().join("text"), "no archive".repeat(100)).unwrap();
+    assert!(error(&scratch.0.path().join("text")).contains("uncompressed tar archive"));
+    let (_, remedy) = open(scratch.0.path(), "bitnami/redis:7").unwrap_err();
     assert!(remedy.contains("docker save -o redis-7.tar bitnami/redis:7"), "{remedy}");
 }

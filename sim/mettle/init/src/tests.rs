@@ -7,15 +7,15 @@ use expect_test::expect;
 use super::*;
 
 /// Translates a Compose file that has these files beside it.
-fn translate(name: &str, compose: &str, files: &[&str]) -> Result<String, String> {
-    let directory = std::env::temp_dir().join(format!("mettle-init-{}-{name}", std::process::id()));
+fn translate(compose: &str, files: &[&str]) -> Result<String, String> {
+    let scratch = tempfile::tempdir().unwrap();
+    let directory = scratch.path().join("directory");
     for file in files.iter().chain(&["compose.yaml"]).map(|file| directory.join(file)) {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, "TAG='7' \n").unwrap();
     }
     fs::write(directory.join("compose.yaml"), compose).unwrap();
     let draft = compose::translate(&directory.join("compose.yaml"), None);
-    fs::remove_dir_all(directory).unwrap();
     draft.map(|draft| format!("{}\n{}", draft.files[0].1, draft.steps.join("\n")))
 }
 
@@ -125,13 +125,13 @@ fn services_become_roles_and_all_else_is_named() {
 
         mkdir -p images
         docker pull --platform linux/amd64 redis:7 && docker save -o images/redis-7.tar redis:7
-        docker compose build && docker save -o images/shop-tests.tar shop-tests"#]].assert_eq(&translate("cluster", CLUSTER, &FILES).unwrap());
+        docker compose build && docker save -o images/shop-tests.tar shop-tests"#]].assert_eq(&translate(CLUSTER, &FILES).unwrap());
 }
 
 #[test]
 fn line_endings_and_a_byte_order_mark_change_nothing() {
     let saved = format!("\u{feff}{}", CLUSTER.replace('\n', "\r\n"));
-    assert_eq!(translate("windows", &saved, &FILES), translate("unix", CLUSTER, &FILES));
+    assert_eq!(translate(&saved, &FILES), translate(CLUSTER, &FILES));
 }
 
 #[test]
@@ -152,7 +152,7 @@ fn a_file_that_cannot_be_translated_names_the_cause() {
             "each other: a, b",
         ),
     ] {
-        let error = translate("bad", compose, &[]).unwrap_err();
+        let error = translate(compose, &[]).unwrap_err();
         assert!(error.contains(cause), "{error}");
     }
 }

@@ -157,7 +157,7 @@ impl Run {
                     self.state().node(member).syncs.record_outside(path);
                 }
             }
-            _ => {}
+            Notice::SidecarFailed(_) => {}
         }
     }
 

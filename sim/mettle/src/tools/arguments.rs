@@ -67,7 +67,6 @@ fn command(verb: &'static str, about: &'static str) -> Command {
     Command::new(verb).about(about).arg(path("REPORT", "The report directory").required(true))
 }
 
-/// `ci/api` compiles this file too, and compares the result with the releases.
 pub(super) fn grammar() -> Command {
     let check = option("check", "CHECK", "Take the failure of this check instead of the first");
     let limit = option(

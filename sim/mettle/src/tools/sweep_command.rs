@@ -1,8 +1,9 @@
 //! The commands `sweep` and `merge` of `mettle` and `cargo mettle`.
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use indicatif::{ProgressBar, ProgressStyle};
 use mettle_checker::display::printable;
 use mettle_reports::program;
 use mettle_sweep::driver::{self, EXIT_ERROR, Finished, Progress};
@@ -20,24 +21,26 @@ use crate::{FileSystem, known};
 const REPORTS: &str = "target/simulations";
 
 /// Prints progress on the standard error.
-struct Terminal;
+struct Terminal(ProgressBar);
+
+impl Terminal {
+    fn new() -> Terminal {
+        let style = ProgressStyle::with_template("{wide_msg}").expect("a valid template");
+        Terminal(ProgressBar::no_length().with_style(style))
+    }
+}
 
 impl Progress for Terminal {
     fn line(&self, text: &str) {
-        self.status(0, 0, "");
-        say(text);
+        self.0.suspend(|| say(text));
     }
 
     fn status(&self, done: u64, all: u64, text: &str) {
-        let mut terminal = std::io::stderr();
-        if terminal.is_terminal() {
-            let status = match all {
-                0 => String::new(),
-                // A time limit ends such a sweep.
-                100_000.. => format!("{text}\r"),
-                _ => format!("{done}/{all}: {text}\r"),
-            };
-            let _ = write!(terminal, "\x1b[K{status}");
+        match all {
+            0 => self.0.finish_and_clear(),
+            // A time limit ends such a sweep.
+            100_000.. => self.0.set_message(text.to_owned()),
+            _ => self.0.set_message(format!("{done}/{all}: {text}")),
         }
     }
 }
@@ -52,7 +55,7 @@ pub(super) fn sweep(runner: Result<Runner, Problem>, arguments: &Arguments) -> u
         let mut runner = runner.with_run_options(arguments)?;
         let repro = runner.adopt(arguments, &mut flags)?;
         has_unnamed_seeds = flags.is_default_length || flags.fresh;
-        runner.sweep_with(flags, &repro, &Terminal)
+        runner.sweep_with(flags, &repro, &Terminal::new())
     });
     let Ok(Swept { finished, details }) = swept.inspect_err(|problem| say(&problem.to_string()))
     else {

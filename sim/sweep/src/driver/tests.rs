@@ -1,7 +1,5 @@
 //! Tests of whole sweeps, over a subject whose outcomes are given.
 
-use std::path::PathBuf;
-
 use serde_json::json;
 
 use super::*;
@@ -65,18 +63,18 @@ impl Progress for Quiet {
     fn line(&self, _: &str) {}
 }
 
-struct Scratch(PathBuf);
+struct Scratch(tempfile::TempDir);
 
 impl Scratch {
-    fn new(name: &str) -> Scratch {
-        Scratch(std::env::temp_dir().join(format!("mettle-driver-{}-{name}", std::process::id())))
+    fn new() -> Scratch {
+        Scratch(tempfile::tempdir().unwrap())
     }
 
     fn output<'a>(&'a self, flags: &'a OutputFlags) -> Output<'a> {
         let command = "sweep".to_owned();
         Output {
             flags,
-            directory: &self.0,
+            directory: self.0.path(),
             name: "mettle sweep",
             command,
             shrink_command: |_| String::new(),
@@ -99,19 +97,13 @@ impl Scratch {
     }
 
     fn read(&self, name: &str) -> String {
-        std::fs::read_to_string(self.0.join(name)).unwrap()
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.0);
+        std::fs::read_to_string(self.0.path().join(name)).unwrap()
     }
 }
 
 #[test]
 fn the_worst_result_gives_the_exit_code() {
-    let scratch = Scratch::new("codes");
+    let scratch = Scratch::new();
     let verdicts = ["pass", "unknown", "no_convergence", "error", "broken"];
     for (last, code) in [0, 3, 2, EXIT_ERROR, 1].into_iter().enumerate() {
         assert_eq!(scratch.sweep(&verdicts[..=last], &SweepFlags::default()).exit_code, code);
@@ -121,14 +113,14 @@ fn the_worst_result_gives_the_exit_code() {
 #[test]
 fn a_sweep_without_runs_is_unknown() {
     let flags = SweepFlags { max_seconds: Some(0), ..SweepFlags::default() };
-    let finished = Scratch::new("late").sweep(&["pass"], &flags);
+    let finished = Scratch::new().sweep(&["pass"], &flags);
     assert_eq!(finished.exit_code, 3);
     assert!(finished.text.contains("unknown: the sweep made no runs"), "{}", finished.text);
 }
 
 #[test]
 fn a_time_limit_ends_a_sweep_unless_it_leaves_out_a_scenario() {
-    let scratch = Scratch::new("time");
+    let scratch = Scratch::new();
     for (names, code) in [(&["x"][..], 0), (&["x", "y"], 3)] {
         let input = |name: &&str| Input { name: (*name).to_owned(), weight: None };
         let inputs: Vec<_> = names.iter().map(input).collect();
@@ -148,15 +140,15 @@ fn a_time_limit_ends_a_sweep_unless_it_leaves_out_a_scenario() {
 
 #[test]
 fn crash_points_count_as_runs_and_survive_a_checkpoint() {
-    let scratch = Scratch::new("points");
+    let scratch = Scratch::new();
     let verdicts = ["pass+pass", "pass+broken", "pass"];
     let mut flags = SweepFlags { max_failures: Some(1), ..SweepFlags::default() };
-    flags.checkpoint = Some(scratch.0.join("kept"));
+    flags.checkpoint = Some(scratch.0.path().join("kept"));
     let stopped = scratch.sweep(&verdicts, &flags);
     assert_eq!((stopped.summary.runs, stopped.summary.left), (4, 1));
 
     flags.max_failures = None;
-    flags.output.junit = Some(scratch.0.join("junit.xml"));
+    flags.output.junit = Some(scratch.0.path().join("junit.xml"));
     let resumed = scratch.sweep(&verdicts, &flags);
 
     assert_eq!((resumed.summary.runs, resumed.summary.left, resumed.exit_code), (5, 0, 1));
@@ -167,11 +159,12 @@ fn crash_points_count_as_runs_and_survive_a_checkpoint() {
 
 #[test]
 fn merged_shards_are_one_night_and_the_next_has_seen_its_failure() {
-    let scratch = Scratch::new("nights");
-    let output = OutputFlags { nightly: Some(scratch.0.join("nights")), ..OutputFlags::default() };
+    let scratch = Scratch::new();
+    let output =
+        OutputFlags { nightly: Some(scratch.0.path().join("nights")), ..OutputFlags::default() };
     let verdicts = ["pass", "broken", "pass", "pass"];
     let files = [1, 2].map(|number| {
-        let file = scratch.0.join(format!("shard-{number}"));
+        let file = scratch.0.path().join(format!("shard-{number}"));
         let shard = Shard { number, of: 2 };
         let flags = SweepFlags { shard, checkpoint: Some(file.clone()), ..SweepFlags::default() };
         scratch.sweep(&verdicts, &flags);

@@ -270,17 +270,16 @@ fn a_draft_can_cover_each_failed_check() {
 
 #[test]
 fn a_draft_omits_a_fault_that_follows_the_violation() {
-    let report = std::env::temp_dir().join(format!("mettle-draft-{}", std::process::id()));
-    std::fs::create_dir_all(&report).unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    let report = scratch.path();
     std::fs::write(report.join("plan.json"), plan_with_reset().print()).unwrap();
     let names_reset = |at_ns| {
         let mut verdict = verdict_of(&[lost(at_ns, 0)]);
         let fired = json!([{"name": "reset", "armed": 1, "fired": 1, "effect": 1}]);
         verdict.faults = serde_json::from_value(fired).unwrap();
-        draft(&report, &verdict, &verdict.findings[0], false).contains(r#"kind = "reset""#)
+        draft(report, &verdict, &verdict.findings[0], false).contains(r#"kind = "reset""#)
     };
     assert_eq!([19, 20].map(names_reset), [false, true]);
-    std::fs::remove_dir_all(report).unwrap();
 }
 
 #[test]

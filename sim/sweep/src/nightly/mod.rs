@@ -234,7 +234,8 @@ mod tests {
 
     #[test]
     fn earlier_records_count_and_a_damaged_one_is_named() {
-        let directory = std::env::temp_dir().join(format!("mettle-nights-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let directory = scratch.path().join("directory");
         let released = r#"{"verdict":"red","date":"2026-12-17","commit":"abc","seed_base":"x",
             "sweep":{"seeds":1,"runs":9},"groups":[{"checker":"header","count":1}],"sightings":{}}"#;
         write(&directory.join("2026-12-17.json"), OutputKind::Night, released).unwrap();
@@ -246,7 +247,6 @@ mod tests {
         publish(&directory, &mut night, &[], "").unwrap();
 
         let page = std::fs::read_to_string(directory.join("index.html")).unwrap();
-        std::fs::remove_dir_all(directory).unwrap();
         let wanted =
             ["first seen on 2026-12-17, at commit abc", "2026-12-18.json is left out", "N &lt; N"];
         assert!(wanted.iter().all(|text| page.contains(text)), "{page}");

@@ -23,8 +23,8 @@ impl Packed {
         Packed { buffer, len: 0, shapes: Vec::with_capacity(SHAPES_MAX), count: 0 }
     }
 
-    /// Appends an event, and returns whether there was room.
-    pub(super) fn push(&mut self, line: &Line) -> bool {
+    /// Appends an event, if there is room.
+    pub(super) fn push(&mut self, line: &Line) {
         let (shape, text) = match &line.detail {
             Detail::Words(text) => ((line.kind, None), text.as_bytes()),
             Detail::Numbers { event, .. } => ((line.kind, Some(event.verb)), &[][..]),
@@ -33,7 +33,7 @@ impl Packed {
         let mut rest = &mut self.buffer[self.len..];
         let room = rest.len();
         if index == SHAPES_MAX || room < FIXED_BYTES + text.len() {
-            return false;
+            return;
         }
         if index == self.shapes.len() {
             self.shapes.push(shape);
@@ -51,7 +51,6 @@ impl Packed {
         }
         self.len += room - rest.len();
         self.count += 1;
-        true
     }
 
     /// Removes all events.

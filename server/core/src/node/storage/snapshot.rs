@@ -225,8 +225,8 @@ mod tests {
 
     #[tokio::test]
     async fn startup_creates_or_reopens_the_store_and_deletes_a_leftover() {
-        let folder = std::env::temp_dir().join(format!("mettle-open-state-{}", std::process::id()));
-        drop(fs::remove_dir_all(&folder));
+        let scratch = tempfile::tempdir().unwrap();
+        let folder = scratch.path().join("folder");
         let platform = secure_platform(&folder, Security::default(), Syncs::Skipped).unwrap();
         let (state, leftover) = (folder.join(STATE_FILE), folder.join(STATE_FILE_NEW));
         for has_leftover in [false, true] {
@@ -241,6 +241,5 @@ mod tests {
             }
             fs::remove_file(&state).unwrap();
         }
-        fs::remove_dir_all(&folder).unwrap();
     }
 }

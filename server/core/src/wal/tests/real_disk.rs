@@ -9,8 +9,8 @@ use crate::wal::{Options, Wal};
 
 #[tokio::test]
 async fn the_log_round_trips_on_a_real_disk() {
-    let dir = std::env::temp_dir().join(format!("mettle-log-{}", std::process::id()));
-    drop(std::fs::remove_dir_all(&dir));
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().join("dir");
     let disk = || -> Arc<dyn Disk> { real::platform(&dir).unwrap().disk };
     let identity = Identity { cluster_id: 1, member_id: 2 };
     let options = Options { segment_bytes: 64 * 1024, ..Options::default() };
@@ -31,5 +31,4 @@ async fn the_log_round_trips_on_a_real_disk() {
     let (_, recovered) = Wal::open(disk(), "wal", identity, options).await.unwrap();
     assert_eq!(recovered.entries, (1..=100).map(entry).collect::<Vec<_>>());
     assert!(disk().list("wal").await.unwrap().len() > 1);
-    std::fs::remove_dir_all(&dir).unwrap();
 }

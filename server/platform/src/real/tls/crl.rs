@@ -154,7 +154,8 @@ mod tests {
 
     #[test]
     fn a_recent_or_changed_file_is_reread() {
-        let path = std::env::temp_dir().join(format!("mettle-stamp-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let path = scratch.path().join("file");
         std::fs::write(&path, "no list").unwrap();
         let written = std::fs::metadata(&path).unwrap().ctime() as u64;
         let at = |seconds| UnixTime::since_unix_epoch(Duration::from_secs(written + seconds));

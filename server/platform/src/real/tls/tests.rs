@@ -1,6 +1,6 @@
 //! Tests of certificate rotation and revocation while a member runs.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use rcgen::{
@@ -69,7 +69,7 @@ fn write(to: &Path, text: &str) {
 
 /// A listening peer and a connecting peer, with certificates from a CA that both trust.
 struct Peers {
-    dir: PathBuf,
+    dir: tempfile::TempDir,
     trusted: Issuer<'static, KeyPair>,
     listens: Files,
     connects: Files,
@@ -78,9 +78,9 @@ struct Peers {
 }
 
 impl Peers {
-    async fn start(name: &str, dialect: TlsPolicy) -> Peers {
-        let dir = std::env::temp_dir().join(format!("mettle-{name}-{}", std::process::id()));
-        std::fs::create_dir_all(&dir).unwrap();
+    async fn start(dialect: TlsPolicy) -> Peers {
+        let scratch = tempfile::tempdir().unwrap();
+        let dir = scratch.path();
         let trusted = authority(&dir.join("trusted.pem"));
         revoke(&dir.join("revoked.pem"), SERIAL + 1, &trusted);
         let [listens, connects] = ["listens", "connects"].map(|name| Files {
@@ -116,7 +116,7 @@ impl Peers {
                 let _ = stream.write_all(b"!").await;
             }
         });
-        Peers { dir, trusted, listens, connects, net, addr }
+        Peers { dir: scratch, trusted, listens, connects, net, addr }
     }
 
     async fn can_talk(&self) -> bool {
@@ -128,46 +128,44 @@ impl Peers {
 
 #[tokio::test]
 async fn both_sides_present_a_rotated_certificate() {
-    let peers = Peers::start("renewed", TlsPolicy::default()).await;
-    let stranger = authority(&peers.dir.join("stranger.pem"));
+    let peers = Peers::start(TlsPolicy::default()).await;
+    let stranger = authority(&peers.dir.path().join("stranger.pem"));
     for files in [&peers.connects, &peers.listens] {
         certify(files, &stranger);
         assert!(!peers.can_talk().await, "{files:?} are signed by an untrusted CA");
         certify(files, &peers.trusted);
         assert!(peers.can_talk().await, "{files:?}");
     }
-    std::fs::remove_dir_all(peers.dir).unwrap();
 }
 
 #[tokio::test]
 async fn a_san_mismatch_is_accepted_only_on_a_unix_socket() {
-    let peers = Peers::start("origin", TlsPolicy::default()).await;
+    let peers = Peers::start(TlsPolicy::default()).await;
     certify_for(&peers.connects, "127.0.0.9", &peers.trusted);
     assert!(!peers.can_talk().await);
-    peers.net.named(peers.addr, &format!("unixs://{}", peers.dir.join("socket").display()));
+    peers.net.named(peers.addr, &format!("unixs://{}", peers.dir.path().join("socket").display()));
     let mut listener = peers.net.listen(peers.addr).await.unwrap();
     let greeted = async { listener.accept().await.unwrap().0.write_all(b"!").await };
     let (greeted, can_talk) = tokio::join!(greeted, peers.can_talk());
     assert!(can_talk, "{greeted:?}");
-    std::fs::remove_dir_all(peers.dir).unwrap();
 }
 
 #[tokio::test]
 async fn a_revoked_peer_resumes_no_session() {
     for left_out in [Version::Tls12, Version::Tls13] {
         let dialect = TlsPolicy { left_out: vec![left_out], ..TlsPolicy::default() };
-        let peers = Peers::start("revoked", dialect.clone()).await;
+        let peers = Peers::start(dialect.clone()).await;
         assert!(peers.can_talk().await, "{dialect:?}");
-        revoke(&peers.dir.join("revoked.pem"), SERIAL, &peers.trusted);
+        revoke(&peers.dir.path().join("revoked.pem"), SERIAL, &peers.trusted);
         assert!(!peers.can_talk().await, "{dialect:?}");
-        std::fs::remove_dir_all(peers.dir).unwrap();
     }
 }
 
 #[tokio::test]
 async fn all_crls_apply_and_an_invalid_file_rejects_all_clients() {
-    let peers = Peers::start("lists", TlsPolicy::default()).await;
-    let (file, stranger) = (peers.dir.join("revoked.pem"), peers.dir.join("stranger.pem"));
+    let peers = Peers::start(TlsPolicy::default()).await;
+    let (file, stranger) =
+        (peers.dir.path().join("revoked.pem"), peers.dir.path().join("stranger.pem"));
     let harmless = std::fs::read_to_string(&file).unwrap();
     revoke(&file, SERIAL, &authority(&stranger));
     let listed = std::fs::read_to_string(&file).unwrap();
@@ -181,17 +179,15 @@ async fn all_crls_apply_and_an_invalid_file_rejects_all_clients() {
         std::fs::write(&file, &text).unwrap();
         assert_eq!(peers.can_talk().await, is_welcome, "{text}");
     }
-    std::fs::remove_dir_all(peers.dir).unwrap();
 }
 
 #[tokio::test]
 async fn a_member_without_a_certificate_does_not_fall_back_to_plaintext() {
-    let Peers { dir, net, .. } = Peers::start("clear", TlsPolicy::default()).await;
+    let Peers { dir: _dir, net, .. } = Peers::start(TlsPolicy::default()).await;
     let newcomer = std::net::TcpListener::bind((HOST, 0)).unwrap();
     let addr = newcomer.local_addr().unwrap();
     net.secure(addr, HOST);
     assert!(net.connect(addr).await.is_err_and(|it| it.to_string().contains("--peer-cert-file")));
     net.plain(addr);
     assert!(net.connect(addr).await.is_ok(), "a URL changed to plaintext must connect");
-    std::fs::remove_dir_all(dir).unwrap();
 }

@@ -1,7 +1,6 @@
 //! Holds the model's data directory to a real one: both must be summarised alike, and change in the same order.
 
 use std::io;
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use clap::Parser as _;
@@ -101,27 +100,21 @@ fn stores(logs: &[Log]) -> Vec<Option<Store>> {
 
 /// A real data directory, which is deleted on drop.
 struct Real {
-    path: PathBuf,
+    dir: tempfile::TempDir,
     config: Config,
     platform: Platform,
-}
-
-impl Drop for Real {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.path);
-    }
 }
 
 impl Real {
     /// Writes the files of a model's directory with the server's own code.
     async fn of(disk: &Disk, entries: &[Entry]) -> Real {
-        let name = format!("mettle-model-{}-{:?}", std::process::id(), std::thread::current().id());
-        let path = std::env::temp_dir().join(name);
+        let dir = tempfile::tempdir().unwrap();
         let flags = crate::flags::Flags::parse_from(["mettled"]);
         let platform =
-            real::secure_platform(&path, flags.security().unwrap(), real::Syncs::Skipped).unwrap();
+            real::secure_platform(dir.path(), flags.security().unwrap(), real::Syncs::Skipped)
+                .unwrap();
         let real = Real {
-            path,
+            dir,
             config: Config { wal_segment_bytes: 1 << 16, ..flags.config().unwrap() },
             platform,
         };
@@ -135,7 +128,7 @@ impl Real {
             opened.flush().unwrap();
             drop(opened);
             if store.is_damaged {
-                std::fs::write(real.path.join(STATE_FILE), vec![0x5a; 1 << 16]).unwrap();
+                std::fs::write(real.dir.path().join(STATE_FILE), vec![0x5a; 1 << 16]).unwrap();
             }
         }
         real
@@ -168,7 +161,7 @@ impl Real {
             .await
             .unwrap();
             log.sync().await.unwrap();
-            let path = self.path.join("wal/0000000000000001.wal");
+            let path = self.dir.path().join("wal/0000000000000001.wal");
             let mut bytes = std::fs::read(&path).unwrap();
             let at = bytes.windows(5).position(|window| window == b"value").unwrap();
             bytes[at] ^= 1;

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, KeyPair};
 
 use super::{ANONYMOUS, DENIED, QUICK, enable, restart, wait_until_ready};
-use crate::etcdctl::cluster::{Binary, Cluster, on_path, wait_until};
+use crate::etcdctl::cluster::{Binary, Cluster, wait_until, which};
 use crate::etcdctl::tls::{Members, authority, certify, revoke};
 use crate::ports::free_addrs;
 
@@ -18,7 +18,7 @@ fn write(cluster: &Cluster, name: &str, certificate: String, key: &KeyPair) {
 
 /// Runs a client in the cluster's directory, and returns all its output.
 fn output(cluster: &Cluster, program: &str, arguments: &str) -> String {
-    let mut command = Command::new(on_path(program).expect("the test declares this need"));
+    let mut command = Command::new(which(program).expect("the test declares this need"));
     let output = command
         .env_clear()
         .current_dir(cluster.path(""))

@@ -9,7 +9,7 @@ use proptest::test_runner::{RngAlgorithm, TestRng};
 use serde_json::{Value, json};
 
 use super::{DENIED, PASSWORD, User, b64, enable, start};
-use crate::etcdctl::cluster::{Binary, on_path};
+use crate::etcdctl::cluster::{Binary, which};
 
 const CALLS: usize = 10_000;
 
@@ -17,7 +17,8 @@ const CALLS: usize = 10_000;
 const PATCHED_ETCD: Need = Need {
     what: "an etcd 3.5 of at least 3.5.30 on the PATH",
     is_met: || {
-        let version = on_path("etcd")
+        let version = which("etcd")
+            .ok()
             .and_then(|it| std::process::Command::new(it).arg("--version").output().ok());
         let text =
             version.map(|it| String::from_utf8_lossy(&it.stdout).into_owned()).unwrap_or_default();

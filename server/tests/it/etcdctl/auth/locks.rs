@@ -22,7 +22,7 @@ fn etcdctl_waits_in_the_same_queue() {
     assert_eq!(held["key"], b64("b/lock/1f"));
     let endpoint = format!("--endpoints={}", user.to);
     let mut etcdctl =
-        std::process::Command::new(crate::etcdctl::cluster::on_path("etcdctl").unwrap());
+        std::process::Command::new(crate::etcdctl::cluster::which("etcdctl").unwrap());
     let mut waiter = etcdctl.args([&endpoint, "lock", "b/lock", "true"]).spawn().unwrap();
     wait_for_queue(&user, 2);
     let third = user.begin("lock/lock", &lease(&user, 2));

@@ -8,9 +8,8 @@ use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 
-use super::cluster::{on_path, wait_until};
+use super::cluster::{wait_until, which};
 use crate::ports::free_addr;
 
 /// A server process that is started without a list of its peers. It is killed on drop.
@@ -24,11 +23,7 @@ struct Member {
 
 impl Member {
     fn new(name: &str) -> Member {
-        static MADE: AtomicU32 = AtomicU32::new(0);
-        let dir_name =
-            format!("founder-{}-{}", std::process::id(), MADE.fetch_add(1, Ordering::Relaxed));
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(dir_name);
-        fs::create_dir_all(&dir).unwrap();
+        let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap().keep();
         Member { name: name.to_owned(), dir, client: free_addr(), peer: free_addr(), process: None }
     }
 
@@ -88,7 +83,7 @@ impl Member {
     /// Retries an etcdctl command until it succeeds, and returns its stdout.
     #[track_caller]
     fn etcdctl(&self, arguments: &[&str]) -> String {
-        let mut command = Command::new(on_path("etcdctl").expect("the test declares this need"));
+        let mut command = Command::new(which("etcdctl").expect("the test declares this need"));
         command.env_clear().env("ETCDCTL_API", "3").arg(format!("--endpoints={}", self.client));
         command.arg("--command-timeout=2s").args(arguments);
         let mut printed = Vec::new();

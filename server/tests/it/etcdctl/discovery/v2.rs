@@ -6,7 +6,7 @@ use std::process::Command;
 
 use mettle_testing::Need;
 
-use super::super::cluster::on_path;
+use super::super::cluster::which;
 use super::{Member, WAITING};
 
 const DIRECTORY: &str = "/v2/keys/discovery/t";
@@ -24,7 +24,7 @@ const ETCD_V2: Need = Need {
 
 /// Starts an etcd with the v2 API enabled.
 fn service() -> Member {
-    let etcd = on_path("etcd").expect("the test declares this need");
+    let etcd = which("etcd").expect("the test declares this need");
     let mut service = Member::new("service");
     let alone = format!("--initial-cluster=service=http://{}", service.peer);
     service.start_as(&etcd, &[alone, "--enable-v2".to_owned()]);
@@ -74,7 +74,7 @@ fn an_etcd_derives_the_same_ids() {
     set_size(&service, 2);
     let flags = flags(&service, DIRECTORY);
     let (ours, mut theirs) = (Member::started("a", &flags), Member::new("b"));
-    theirs.start_as(&on_path("etcd").unwrap(), &flags);
+    theirs.start_as(&which("etcd").unwrap(), &flags);
     ours.wait_for_log("determined the member and cluster ids");
     let log = ours.log();
     let line =

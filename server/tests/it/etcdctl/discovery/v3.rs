@@ -2,7 +2,7 @@
 
 use sha1::{Digest as _, Sha1};
 
-use super::super::cluster::{mettled, on_path};
+use super::super::cluster::{mettled, which};
 use super::super::tls::{authority, certify};
 use super::{Member, WAITING};
 use crate::ports::free_addr;
@@ -92,7 +92,7 @@ fn a_service_is_verified_and_is_shown_a_certificate() {
 fn a_member_authenticates_to_an_etcd_service() {
     let mut service = Member::new("service");
     let alone = format!("--initial-cluster=service=http://{}", service.peer);
-    service.start_as(&on_path("etcd").unwrap(), &[alone, "--bcrypt-cost=4".to_owned()]);
+    service.start_as(&which("etcd").unwrap(), &[alone, "--bcrypt-cost=4".to_owned()]);
     service.etcdctl(&["put", SIZE, "2"]);
     service.etcdctl(&["user", "add", "root:s3cret"]);
     service.etcdctl(&["auth", "enable"]);

@@ -8,8 +8,6 @@ mod members;
 mod normalize;
 mod watches;
 
-use std::path::Path;
-
 use mettle_server::platform::{Platform, real};
 use proptest::strategy::{Strategy as _, ValueTree as _};
 use proptest::test_runner::{Config, RngSeed, TestRunner};
@@ -63,8 +61,9 @@ impl Drop for Seed {
 #[test(needs(ETCD, ETCDCTL), slow)]
 #[tokio::main(flavor = "current_thread")]
 async fn random_requests_get_the_same_responses_as_from_etcd() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("side-{}", std::process::id()));
-    let Platform { net, clock, .. } = real::platform(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let Platform { net, clock, .. } = real::platform(dir).unwrap();
     let clusters = [Binary::Mettled, Binary::Etcd].map(|binary| Cluster::start(binary, 1));
     let channels = [0, 1].map(|n: usize| clusters[n].channel(0, &net, &clock));
     let seed = Seed::of_environment();
@@ -84,5 +83,4 @@ async fn random_requests_get_the_same_responses_as_from_etcd() {
     }
     watches::compare_watches(&channels, compacted + 1).await;
     drop(clusters);
-    let _ = std::fs::remove_dir_all(dir);
 }

@@ -1,6 +1,5 @@
 //! Compares the watch responses and events of `mettled` and etcd.
 
-use std::path::Path;
 use std::time::Duration;
 
 use mettle_api::etcdserverpb as pb;
@@ -113,8 +112,9 @@ async fn watch_responses(
 #[test(needs(ETCD, ETCDCTL))]
 #[tokio::main(flavor = "current_thread")]
 async fn watch_requests_get_the_same_responses_as_from_etcd() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("watch-{}", std::process::id()));
-    let Platform { net, clock, .. } = real::platform(&dir).unwrap();
+    let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let dir = scratch.path();
+    let Platform { net, clock, .. } = real::platform(dir).unwrap();
     let create = |key: &'static str, range_end: &'static str, start_revision, watch_id| {
         RequestUnion::CreateRequest(pb::WatchCreateRequest {
             key: key.into(),
@@ -155,5 +155,4 @@ async fn watch_requests_get_the_same_responses_as_from_etcd() {
     for (ours, theirs) in responses[0].iter().zip(&responses[1]) {
         assert_eq!(ours, theirs);
     }
-    let _ = std::fs::remove_dir_all(dir);
 }

@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn a_missing_report_suggests_similar_names() {
-        let root = std::env::temp_dir().join(format!("mettle-similar-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let root = scratch.path().join("root");
         for name in ["faults-x-1-R2", "faults-x-1-C1", "smoke-y-7"] {
             std::fs::create_dir_all(root.join(name)).unwrap();
             std::fs::write(root.join(name).join("plan.json"), "").unwrap();
@@ -55,6 +56,5 @@ mod tests {
         assert_eq!(remedy("faults-x-1/plan.json"), "did you mean faults-x-1-C1 or faults-x-1-R2?");
         assert_eq!(remedy("smoke-y-8"), "did you mean smoke-y-7?");
         assert_eq!(remedy("nothing/plan.json"), "name a directory under target/reports");
-        std::fs::remove_dir_all(root).unwrap();
     }
 }

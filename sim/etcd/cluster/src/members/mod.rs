@@ -24,7 +24,7 @@ use std::time::Duration;
 use madsim::runtime::Handle;
 use madsim::task::NodeId;
 use madsim::time::TimeHandle;
-use mettle_observe::model::{Flags, Machine, Model};
+use mettle_observe::model::{Machine, Model};
 use mettle_observe::observer::Observer;
 use mettle_observe::spec::RunSpec;
 use mettle_plans::exits::DiskError;

@@ -126,7 +126,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_tool_is_current_only_in_its_future_and_its_disk_jobs() {
-        let folder = std::env::temp_dir().join(format!("mettle-tool-run-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let folder = scratch.path().join("folder");
         let platform = real::platform(&folder).unwrap();
         let tool = ToolRun { command: "snapshot save", member: Member::first() };
         let seen = tool.start(&platform, |Platform { disk, .. }| async move {
@@ -140,6 +141,5 @@ mod tests {
         assert_eq!(seen.await, [Some(tool); 4]);
         assert_eq!(ToolRun::current(), None);
         assert_eq!(blocking(&platform.disk, ToolRun::current).await, None);
-        drop(std::fs::remove_dir_all(&folder));
     }
 }

@@ -33,7 +33,7 @@ pub(super) fn apply(known: &Known, run: Finished<'_>, options: &Options, verdict
         faults: &run.outcome.timeline.faults,
         effects: &run.ledger.affected_members(),
         blamed: &|finding| Blame::of(model).members(finding),
-        requests: Requests::new(&run.history.records, &sent),
+        requests: Requests::new(&run.history.records, sent),
     };
     let all = known.take(facts, &mut verdict.findings, &[]);
     let (mut stopping, mut matches): (Vec<Match>, Vec<Match>) =
@@ -153,7 +153,7 @@ impl Recheck<'_> {
     ) {
         let corrupted = stopping.iter().filter_map(|found| match found.extent {
             Extent::Store { since_ns } => Some(since_ns),
-            _ => None,
+            Extent::Violation => None,
         });
         let Some(end_ns) = corrupted.min() else { return };
         let mut context = self.context.clone();

@@ -45,15 +45,9 @@ fn find(binary: &Binary, console: Console) -> Result<PathBuf, HarnessError> {
 /// Resolves `--server`, which is a path or a bare name on `PATH`.
 fn named_server(server: &Path) -> Result<PathBuf, HarnessError> {
     let is_bare = server.components().count() == 1 && !server.exists();
-    let found = if is_bare { on_path(server) } else { None };
+    let found = if is_bare { which::which(server).ok() } else { None };
     let path = found.as_deref().unwrap_or(server).canonicalize();
     path.map_err(|cause| HarnessError::NoServer { path: server.to_owned(), cause })
-}
-
-fn on_path(name: &Path) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH")?;
-    let file = std::env::split_paths(&path).map(|it| it.join(name)).find(|it| it.is_file())?;
-    std::path::absolute(file).ok()
 }
 
 fn own_path() -> Result<PathBuf, HarnessError> {
@@ -62,7 +56,7 @@ fn own_path() -> Result<PathBuf, HarnessError> {
 
 fn installed(&Binary { program, package, or }: &Binary) -> Result<PathBuf, HarnessError> {
     let beside = Some(own_path()?.with_file_name(program)).filter(|path| path.is_file());
-    let found = beside.or_else(|| on_path(Path::new(program)));
+    let found = beside.or_else(|| which::which(program).ok());
     found.ok_or(HarnessError::NotInstalled { program, package, or })
 }
 

@@ -164,10 +164,9 @@ impl RealRun {
     ) -> Result<RealRun, HarnessError> {
         let repro = repro::real(path, args, &plan);
         let report = report(args, &plan);
-        let name = format!("mettle-real-{}-{}", std::process::id(), plan.seed);
-        let data = std::env::temp_dir().join(name);
-        let wrong = |cause| HarnessError::DataFolder { path: data.clone(), cause };
-        std::fs::create_dir_all(&data).map_err(wrong)?;
+        let wrong = |cause| HarnessError::DataFolder { path: std::env::temp_dir(), cause };
+        // A run that does not pass keeps its data.
+        let data = tempfile::TempDir::with_prefix("mettle-real-").map_err(wrong)?.keep();
         let (program, flags) = (programs.server.clone(), args.server_flag.clone());
         let servers = Servers::Started { program, flags, data: data.clone() };
         let real = Real { servers, promises: programs.promises };

@@ -63,12 +63,12 @@ mod tests {
             "probes": {}, "leaders": 0, "trace_hash": "", "plan_hash": "",
         }))
         .unwrap();
-        let folder = std::env::temp_dir().join(format!("mettle-asked-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let folder = scratch.path().join("folder");
         let about = |checker| asked(&verdict, checker, &folder).unwrap().checker.clone();
         assert_eq!(about(None), "first", "the directory does not exist");
         let program = crate::parent::Program::SIMULATOR;
         Journal::open(&folder, "p", &verdict.findings[1].bucket(), program).unwrap();
         assert_eq!((about(None), about(Some("first"))), ("kept".to_owned(), "first".to_owned()));
-        std::fs::remove_dir_all(folder).unwrap();
     }
 }

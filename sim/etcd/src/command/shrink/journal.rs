@@ -125,7 +125,8 @@ mod tests {
 
     #[test]
     fn only_the_same_search_resumes_from_a_journal() {
-        let folder = std::env::temp_dir().join(format!("mettle-shrink-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let folder = scratch.path().join("folder");
         let bucket = |checker: &str| Bucket { checker: checker.to_owned(), clause: String::new() };
         let open =
             |checker| Journal::open(&folder, "p", &bucket(checker), Program::SIMULATOR).unwrap();
@@ -146,6 +147,5 @@ mod tests {
         assert_eq!(shrunk_for(&folder), Some(bucket("a")));
         assert_eq!(open("b").len(), 0);
         assert_eq!((shrunk_for(&folder), shrunk_for(&path)), (Some(bucket("b")), None));
-        std::fs::remove_dir_all(folder).unwrap();
     }
 }

@@ -196,9 +196,6 @@ impl Progress for Bar {
 }
 
 fn bar() -> ProgressBar {
-    if !console::stderr_is_terminal() {
-        return ProgressBar::hidden();
-    }
     let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg} ({eta} left)")
         .expect("the template is valid");
     ProgressBar::no_length().with_style(style)

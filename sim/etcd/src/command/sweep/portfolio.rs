@@ -72,12 +72,11 @@ pub(super) fn load(
 mod tests {
     use super::*;
 
-    fn weights(test: &str, text: &str) -> Result<Vec<u32>, String> {
-        let file =
-            std::env::temp_dir().join(format!("mettle-portfolio-{}-{test}", std::process::id()));
+    fn weights(text: &str) -> Result<Vec<u32>, String> {
+        let scratch = tempfile::tempdir().unwrap();
+        let file = scratch.path().join("file");
         std::fs::write(&file, text).unwrap();
         let loaded = load(Some(&file), Program::SIMULATOR);
-        std::fs::remove_file(file).unwrap();
         Ok(loaded?.into_iter().map(|(_, weight)| weight).collect())
     }
 
@@ -85,7 +84,7 @@ mod tests {
     fn a_cheaper_scenario_gets_more_runs_for_its_share() {
         let text = "parts = [{ scenario = 'smoke/basic-3', share = 1, cost_ms = 100 }, \
                     { scenario = 'smoke/basic-5', share = 1, cost_ms = 300 }]";
-        let [cheap, dear] = weights("costs", text).unwrap()[..] else { panic!() };
+        let [cheap, dear] = weights(text).unwrap()[..] else { panic!() };
         assert!(cheap.abs_diff(3 * dear) < 5, "{cheap} and {dear}");
     }
 
@@ -97,7 +96,7 @@ mod tests {
             ("parts = [{ scenario = 'smoke', share = 1 }]", "cost_ms"),
             ("parts = [{ scenario = 'no/such', share = 1, cost_ms = 1 }]", "no/such"),
         ] {
-            let error = weights("wrong", text).unwrap_err();
+            let error = weights(text).unwrap_err();
             assert!(error.contains(cause), "{error}");
         }
     }

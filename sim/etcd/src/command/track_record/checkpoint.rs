@@ -202,7 +202,8 @@ mod tests {
 
     #[test]
     fn measurements_persist_and_depend_on_the_build() {
-        let folder = std::env::temp_dir().join(format!("mettle-planted-{}", std::process::id()));
+        let scratch = tempfile::tempdir().unwrap();
+        let folder = scratch.path().join("folder");
         let path = folder.join("x.json");
         let open = |build: &str| Checkpoint::read(path.clone(), build.to_owned(), "x").unwrap();
         let (caught, hunted): (Bug, Bug) = ("R2".parse().unwrap(), "C1".parse().unwrap());
@@ -222,6 +223,5 @@ mod tests {
         std::fs::write(&path, "{").unwrap();
         let refused = Checkpoint::read(path.clone(), "a".to_owned(), "x").unwrap_err().to_string();
         assert!(refused.contains("remedy: remove the file"), "{refused}");
-        std::fs::remove_dir_all(folder).unwrap();
     }
 }

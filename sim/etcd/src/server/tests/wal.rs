@@ -1,7 +1,6 @@
 //! Tests of the durability checks on a WAL that the server's code has written.
 
 use std::fs;
-use std::path::PathBuf;
 
 use bytes::Bytes;
 use mettle_platform::hook::Fact;
@@ -17,12 +16,12 @@ use mettle_scenarios::checks::COMMITTED_DURABLE;
 
 /// Returns a WAL's bytes after each of five synced single-entry batches. Entry 3 is written twice, in different terms.
 fn log(member: u64) -> Vec<Vec<u8>> {
-    let name = format!("mettle-durable-{}-{member}", std::process::id());
-    let dir: PathBuf = std::env::temp_dir().join(name);
-    fs::create_dir_all(&dir).unwrap();
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let bytes = runtime.block_on(async {
-        let disk = platform(&dir).unwrap().disk;
+
+    runtime.block_on(async {
+        let disk = platform(dir).unwrap().disk;
         let identity = Identity { cluster_id: 7, member_id: member };
         let (mut wal, _) = Wal::open(disk, "wal", identity, Options::default()).await.unwrap();
         let mut states = Vec::new();
@@ -35,9 +34,7 @@ fn log(member: u64) -> Vec<Vec<u8>> {
             states.push(fs::read(dir.join("wal/0000000000000001.wal")).unwrap());
         }
         states
-    });
-    fs::remove_dir_all(dir).unwrap();
-    bytes
+    })
 }
 
 fn payload(index: u64) -> Payload {

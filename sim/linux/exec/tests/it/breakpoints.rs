@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::rc::Rc;
 
 use mettle_exec::{Function, find_functions};
-use mettle_testing::needs::on_path;
+use mettle_testing::needs::which;
 use mettle_testing::test;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
@@ -80,7 +80,7 @@ fn a_stripped_go_program_stops_at_a_method() {
     let error = world.process(HOST).set_breakpoints(&own(&["_start", "programs::say"]), |_| {});
     assert!(error.unwrap_err().to_string().ends_with("from a different executable"));
     let names = ["mvcc.(*storeTxnWrite).put", "vcc.(*storeTxnWrite).put"];
-    let hits = count_hits(world, &find_functions(&on_path("etcd").unwrap(), &names).unwrap());
+    let hits = count_hits(world, &find_functions(&which("etcd").unwrap(), &names).unwrap());
     for count in 1..=2 {
         etcdctl(world, "--endpoints=m1:2379 put a 1");
         assert_eq!(hits.get(), count);

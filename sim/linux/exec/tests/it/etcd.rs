@@ -1,7 +1,7 @@
 //! A cluster of the etcd on `PATH`, with its own client.
 
 use mettle_exec::{Command, ExitStatus};
-use mettle_testing::needs::on_path;
+use mettle_testing::needs::which;
 use mettle_testing::test;
 use mettle_world::disk::{FileClass, Image, Keep};
 use mettle_world::host::Host;
@@ -19,13 +19,13 @@ pub(crate) fn start_cluster(world: &mut World) {
              --listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://{ip}:2379 \
              --listen-peer-urls=http://{ip}:2380 --initial-advertise-peer-urls=http://{ip}:2380"
         );
-        world.start(host, Command::new(on_path("etcd").unwrap()).args(flags.split(' ')));
+        world.start(host, Command::new(which("etcd").unwrap()).args(flags.split(' ')));
     }
 }
 
 pub(crate) fn etcdctl(world: &mut World, args: &str) -> Vec<String> {
     let args = args.split(' ').chain(["--dial-timeout=20s", "--command-timeout=20s"]);
-    world.run(CLIENT, Command::new(on_path("etcdctl").unwrap()).args(args))
+    world.run(CLIENT, Command::new(which("etcdctl").unwrap()).args(args))
 }
 
 /// Returns the hash of the trace.
@@ -55,6 +55,7 @@ fn put_crash_and_stop(seed: u64) -> u128 {
 }
 
 #[test(needs(PTRACE, ETCD, ETCDCTL))]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn puts_survive_a_kill_and_a_power_loss_and_the_run_repeats() {
     assert_eq!(put_crash_and_stop(1), put_crash_and_stop(1));
 }

@@ -15,6 +15,7 @@ use super::Guest;
 use super::cpu::{Cpu, answer_cpuid};
 use super::load::code_sections;
 use crate::error::Result;
+use crate::raw::find_all;
 use crate::tracee::Tracee;
 
 const CPUID: [u8; 2] = [0x0f, 0xa2];
@@ -64,9 +65,9 @@ fn instruction_at(code: &[u8], at: usize) -> Option<(Original, usize)> {
 }
 
 fn find(code: &[u8]) -> Vec<Found> {
-    let entropy = memchr::memmem::find_iter(code, &ENTROPY);
+    let entropy = find_all(code, &ENTROPY);
     let entropy = entropy.filter(|at| code.get(at + 2).is_some_and(|operand| *operand >= 0xf0));
-    let candidates = entropy.chain(memchr::memmem::find_iter(code, &CPUID));
+    let candidates = entropy.chain(find_all(code, &CPUID));
     candidates
         .filter_map(|at| instruction_at(code, at).map(|(it, start)| (it, start, at)))
         .collect()

@@ -23,6 +23,19 @@ const NT_X86_XSTATE: usize = 0x202;
 /// A bit for each of 1,024 cores.
 pub(crate) type Cores = [u64; 16];
 
+/// Returns each position of `needle`. The C library's search is fast in a debug build too, where a crate's is not.
+pub(crate) fn find_all(haystack: &[u8], needle: &[u8]) -> impl Iterator<Item = usize> {
+    let find = move |from: usize| {
+        let rest = haystack.get(from..)?;
+        // SAFETY: each pointer comes with the length of its slice.
+        let found = unsafe {
+            libc::memmem(rest.as_ptr().cast(), rest.len(), needle.as_ptr().cast(), needle.len())
+        };
+        (!found.is_null()).then(|| found.addr() - haystack.as_ptr().addr())
+    };
+    std::iter::successors(find(0), move |at| find(at + 1))
+}
+
 /// Starts a child that the calling thread traces. A refusal is EPERM.
 pub(crate) fn spawn_traced(mut command: Command) -> io::Result<Child> {
     let parent = Pid::this();

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use mettle_ptrace::{BadAddress, Call, Error, Guest, Program, Stop, ThreadId, Tuning, probe};
-use mettle_testing::{Need, needs::on_path, test};
+use mettle_testing::{Need, needs::which, test};
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::unistd::Pid;
@@ -95,7 +95,7 @@ fn a_program_sees_only_its_own_environment_and_not_its_path() {
 #[test(needs(PTRACE, ETCD))]
 fn a_go_program_repeats_and_uses_the_vdso() {
     let args = vec!["etcd".into(), "--version".into()];
-    let run = repeats(&edited(Program::new(on_path("etcd").unwrap()), |it| it.args = args));
+    let run = repeats(&edited(Program::new(which("etcd").unwrap()), |it| it.args = args));
     assert!(run.output.contains("etcd Version"), "{}", run.output);
     assert_eq!(clock_calls(&run), 0);
 }

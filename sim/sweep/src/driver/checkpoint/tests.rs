@@ -13,15 +13,10 @@ fn ended(seed: u64) -> RunRecord {
     RunRecord::new("test/x", seed, Outcome::Error("stuck".to_owned()), "again".to_owned())
 }
 
-fn file(name: &str) -> PathBuf {
-    let path = std::env::temp_dir().join(format!("mettle-kept-{}-{name}", std::process::id()));
-    let _ = std::fs::remove_file(&path);
-    path
-}
-
 #[test]
 fn a_sweep_resumes_from_its_checkpoint() {
-    let path = file("resumed");
+    let scratch = tempfile::tempdir().unwrap();
+    let path = scratch.path().join("checkpoint");
     let (mut keeper, done) = CheckpointWriter::open(&path, &head(5)).unwrap();
     assert!(done.ended.is_empty());
     keeper.keep(&ended(1)).unwrap();
@@ -37,14 +32,14 @@ fn a_sweep_resumes_from_its_checkpoint() {
     assert_eq!(done.ended, [ended(1), ended(2)]);
     keeper.keep(&ended(3)).unwrap();
     let kept = read(&path).unwrap();
-    std::fs::remove_file(&path).unwrap();
     assert_eq!(kept.ended, [ended(1), ended(2), ended(3)]);
     assert_eq!((kept.stopped, kept.wanted()), (None, 5), "the sweep was resumed");
 }
 
 #[test]
 fn the_file_of_another_sweep_is_refused() {
-    let path = file("other");
+    let scratch = tempfile::tempdir().unwrap();
+    let path = scratch.path().join("checkpoint");
     drop(CheckpointWriter::open(&path, &head(5)).unwrap());
     let refused = CheckpointWriter::open(&path, &head(6)).unwrap_err();
     assert!(refused.contains("is the checkpoint of a different sweep"), "{refused}");
@@ -52,7 +47,6 @@ fn the_file_of_another_sweep_is_refused() {
     assert!(CheckpointWriter::open(&path, &planted).is_err(), "planted bugs make it another sweep");
     std::fs::write(&path, "{}\n").unwrap();
     let refused = CheckpointWriter::open(&path, &head(5)).unwrap_err();
-    std::fs::remove_file(&path).unwrap();
     assert!(refused.contains(":1: invalid line in the checkpoint file"), "{refused}");
 }
 

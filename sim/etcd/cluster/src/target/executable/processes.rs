@@ -156,13 +156,14 @@ pub(crate) fn describe(members: &[Member], core: Option<&Request>) -> Result<Str
     let State { machines, environment, outputs, .. } = state();
     let describe = |member: &Member| {
         let output = outputs.borrow().get(member).map(|output| output.borrow().last_lines());
-        let mut still = NodeStill::default();
-        still.name = member.to_string();
-        still.processes = with_process(*member, |host| mettle_debugger::describe_processes(host))
-            .unwrap_or_default();
-        still.sockets = machines.list_sockets(Host::Member(*member));
-        still.unsynced = environment.disk.with(*member, Volume::list_unsynced);
-        still.output = output.unwrap_or_default();
+        let still = NodeStill {
+            name: member.to_string(),
+            processes: with_process(*member, |host| mettle_debugger::describe_processes(host))
+                .unwrap_or_default(),
+            sockets: machines.list_sockets(Host::Member(*member)),
+            unsynced: environment.disk.with(*member, Volume::list_unsynced),
+            output: output.unwrap_or_default(),
+        };
         format!("\n{still}")
     };
     let mut parts: Vec<String> = members.iter().map(describe).collect();

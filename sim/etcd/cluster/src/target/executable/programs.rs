@@ -179,9 +179,7 @@ impl Programs {
 /// Returns the absolute path of a program, which may be a bare name on `PATH`.
 fn find(program: &Path) -> Result<PathBuf, HarnessError> {
     let is_bare = program.components().count() == 1 && !program.is_file();
-    let directories = std::env::var_os("PATH").filter(|_| is_bare).unwrap_or_default();
-    let found =
-        std::env::split_paths(&directories).map(|it| it.join(program)).find(|it| it.is_file());
+    let found = is_bare.then(|| which::which(program).ok()).flatten();
     let path = found.as_deref().unwrap_or(program);
     let absolute = match std::fs::metadata(path) {
         Ok(metadata) if metadata.is_file() => std::path::absolute(path),

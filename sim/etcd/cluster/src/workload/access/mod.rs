@@ -116,7 +116,7 @@ async fn operate(mut actor: Actor, queue: &Queue) {
                     .not_checked("access operations that need the built-in server".to_owned()),
                 AccessAction::LetExpire => drop(Box::pin(actor.let_expire()).await),
                 AccessAction::GatewayCertificate => {
-                    Box::pin(actor.use_certificate_at_gateway()).await
+                    Box::pin(actor.use_certificate_at_gateway()).await;
                 }
                 AccessAction::Contest(step) => {
                     Box::pin(contest::perform(&mut contest, &actor, step)).await;

@@ -8,7 +8,8 @@ use mettle_checker::history::{
     WatchResponse,
 };
 use mettle_observe::model::Impairment;
-use mettle_scenarios::kinds::kubernetes::{CACHE, PACE, PAGE, PROGRESS};
+use mettle_scenarios::checks::kubernetes::{CACHE, PROGRESS};
+use mettle_scenarios::kinds::kubernetes::{PACE, PAGE};
 use mettle_scenarios::time::{MILLISECOND, SECOND};
 use mettle_world::member::Member;
 use tokio::sync::Notify;

@@ -92,11 +92,9 @@ fn block(signals: &[i32]) -> libc::sigset_t {
 
 fn compare(guests: &[Guest]) {
     for (name, _) in guests {
-        let directory = format!("{}/{name}-{}", env!("CARGO_TARGET_TMPDIR"), std::process::id());
-        std::fs::create_dir_all(&directory).unwrap();
+        let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let mut real = std::process::Command::new(std::env::current_exe().unwrap());
         let real = real.args(["--guest", name]).current_dir(&directory).output().unwrap();
-        std::fs::remove_dir_all(directory).unwrap();
         let expected = String::from_utf8_lossy(&real.stdout);
         assert!(real.status.success() && !expected.is_empty(), "{name}: {real:?}");
         for seed in 0..3 {

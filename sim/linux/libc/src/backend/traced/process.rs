@@ -2,7 +2,6 @@
 
 use std::cell::RefCell;
 use std::io;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::rc::Rc;
@@ -41,13 +40,9 @@ fn locate(program: &Path) -> io::Result<PathBuf> {
     if program.as_os_str().as_encoded_bytes().contains(&b'/') {
         return Ok(program.to_owned());
     }
-    let is_executable = |path: &PathBuf| {
-        path.metadata().is_ok_and(|it| it.is_file() && it.permissions().mode() & 0o111 != 0)
-    };
-    let directories = std::env::var_os("PATH").unwrap_or_default();
-    let found = std::env::split_paths(&directories).map(|it| it.join(program)).find(is_executable);
     let name = program.to_string_lossy();
-    found.ok_or_else(|| io::Error::other(format!("cannot run {name:?}: it is not in PATH")))
+    which::which(program)
+        .map_err(|_| io::Error::other(format!("cannot run {name:?}: it is not in PATH")))
 }
 
 /// Describes the program. An isolated node does not see its real path, so its runs do not depend on that.
@@ -239,7 +234,9 @@ fn describe(inbox: &mut Inbox, status: ExitStatus) -> Result<(Exit, ExitStatus),
                 ));
             }
         },
-        other => return Err(format!("unknown kind of exit: {other:?}")),
+        ExitStatus::Returned | ExitStatus::Panicked => {
+            unreachable!("a traced process has no main function")
+        }
     };
     if !inbox.has_started {
         return Err(reason);
