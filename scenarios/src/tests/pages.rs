@@ -1,4 +1,4 @@
-//! Generates `planted-bugs.md` and `found-bugs.md` in `docs/reference`. `UPDATE_EXPECT=1` rewrites them.
+//! Generates the tables of planted bugs, which `UPDATE_EXPECT=1` rewrites, and checks `regressions.toml`.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -25,7 +25,7 @@ The first letter of an id gives the bug's origin:
 | R | etcd bugs from the track record of etcd's robustness tests |
 | X | other bugs in etcd releases |
 | C | classic mistakes in consensus implementations |
-| S | [bugs found in Mettle](found-bugs.md), reintroduced by reverting their fixes |
+| S | [bugs found in Mettle](../../scenarios/src/regressions.toml), reintroduced by reverting their fixes |
 | E | invented mistakes in the order of writes to the state file |
 | M | invented small mutations |
 
@@ -51,19 +51,6 @@ Their saved plans remain as regression tests, and must pass.
 |---|---|---|---|
 ";
 
-const REGRESSIONS: &str = "\
-# Bugs found in Mettle's server
-
-<!-- Generated from scenarios/src/regressions.toml: UPDATE_EXPECT=1 cargo test -p mettle-scenarios -->
-
-Each row is a fixed bug, with the saved plan or test that reproduces it. `cargo test` runs every plan, and
-`cargo sim run scenarios/regressions/NAME.json` runs one. The [planted bug](planted-bugs.md) next to a plan reverts the
-fix, and the plan must then fail. [Testing](../testing.md#saved-plans) explains how to add and renew plans.
-
-| bug | found by | scenario and seed | plan or test | fixed in |
-|---|---|---|---|---|
-";
-
 /// One `[[regression]]` entry. The header of `regressions.toml` documents the keys.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -74,8 +61,8 @@ struct Regression {
     origin: String,
     plan: Option<String>,
     test: Option<String>,
-    #[serde(default)]
-    fixed_in: String,
+    #[serde(rename = "fixed_in")]
+    _fixed_in: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -130,27 +117,17 @@ fn the_readme_counts_the_bugs_that_the_simulator_found() {
 }
 
 #[test]
-fn the_page_of_regressions_is_current_and_has_every_plan() {
+fn every_regression_has_a_plan_or_a_test_and_every_plan_is_listed() {
     let table: Table = toml::from_str(include_str!("../regressions.toml")).unwrap();
     let plans = Bug::with_retired().flat_map(Bug::saved_plans);
     let mut unlisted: BTreeSet<PathBuf> =
         plans.filter(|path| path.starts_with("scenarios/regressions")).collect();
-    let mut page = REGRESSIONS.to_owned();
-    for Regression { bug, found_by, origin, plan, test, fixed_in } in table.regression {
-        let cover = match (plan, test) {
-            (Some(plan), None) => {
-                let path = PathBuf::from(format!("scenarios/regressions/{plan}.json"));
-                assert!(unlisted.remove(&path), "no bug in planted.toml names {plan}");
-                let planted =
-                    Bug::with_retired().find(|it| it.saved_plans().contains(&path)).unwrap();
-                let kind = if planted.is_retired() { "retired" } else { "planted" };
-                format!("`{plan}.json`, {kind} bug `{}` ({planted})", planted.label())
-            }
-            (None, Some(test)) => format!("test `{test}`"),
-            _ => panic!("a regression needs exactly one of `plan` and `test`: {bug}"),
-        };
-        writeln!(page, "| {bug} | {found_by} | {origin} | {cover} | {fixed_in} |").unwrap();
+    for Regression { bug, plan, test, .. } in table.regression {
+        assert!(plan.is_some() != test.is_some(), "give exactly one of `plan` and `test`: {bug}");
+        if let Some(plan) = plan {
+            let path = PathBuf::from(format!("scenarios/regressions/{plan}.json"));
+            assert!(unlisted.remove(&path), "no bug in planted.toml names {plan}");
+        }
     }
     assert!(unlisted.is_empty(), "regressions.toml lacks {unlisted:?}");
-    expect_file!["../../../docs/reference/found-bugs.md"].assert_eq(&page);
 }

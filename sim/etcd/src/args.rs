@@ -126,6 +126,9 @@ pub(crate) struct ListArgs {
     /// List the probes instead: named points in the server's code that can trigger a fault
     #[arg(long)]
     pub(crate) probes: bool,
+    /// List the checks during a run instead: each id, with the long name that JSON uses
+    #[arg(long, conflicts_with = "probes")]
+    pub(crate) checks: bool,
 }
 
 /// Arguments of `faults`

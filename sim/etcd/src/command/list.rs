@@ -3,6 +3,7 @@
 use std::io::{IsTerminal as _, stdout};
 
 use mettle_checker::display::fitted;
+use mettle_scenarios::checks::{self, Check};
 use mettle_scenarios::planted::Bug;
 use mettle_scenarios::time::SECOND;
 use mettle_server::probe::NAMES;
@@ -17,6 +18,11 @@ use crate::error::HarnessError;
 pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError> {
     if args.probes {
         console.text(&NAMES.join("\n"));
+        return Ok(0);
+    }
+    if args.checks {
+        let line = |it: &Check| format!("{} {}", it.id, checks::long_name(it.rule));
+        console.text(&checks::all().map(line).collect::<Vec<_>>().join("\n"));
         return Ok(0);
     }
     let files = catalog().all()?;

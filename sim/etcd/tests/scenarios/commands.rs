@@ -28,6 +28,7 @@ const WITHOUT_A_RUN: &[Line] = &[
         code: 0,
         expected: &[Stdout("One member, no faults"), Stdout("[catches R2")],
     },
+    Line { words: "list --checks", code: 0, expected: &[Stdout("\nalarm.disarm_one observe.")] },
     Line { words: "list --probes", code: 0, expected: &[Stdout("\nlog truncated\n")] },
     Line {
         words: "new faults/mine",

@@ -46,7 +46,7 @@ const RUN_TIME: &str = "\
 
 These also see the members' Raft messages and the durable bytes of their disks, so they often report a bug before a client can
 see it. Commands and the `check` field of `verdict.json` use the id. The fields `checker` and `examined` use a
-[long name](reference/check-names.md), which commands accept too.";
+long name, which commands accept too, and `mettle-sim list --checks` prints.";
 
 /// Returns the API guarantee that a check covers.
 fn guarantee(name: &str) -> &'static str {
@@ -95,19 +95,6 @@ fn the_page_of_guarantees_is_current() {
     section(&mut page, "## Checks of a whole run", of_run);
     section(&mut page, RUN_TIME, checks::all().map(|check| check.id));
     expect_test::expect_file!["../../../../../docs/guarantees.md"].assert_eq(&page);
-}
-
-#[test]
-fn the_page_of_long_names_is_current() {
-    let mut page = "# Long names of checks\n\n\
-        <!-- Generated: UPDATE_EXPECT=1 cargo test -p mettle-observe -->\n\n\
-        JSON fields and the Rust API name a [run-time check](../guarantees.md#checks-during-a-simulation) by its long name.\n\n\
-        | id | long name |\n|---|---|\n"
-        .to_owned();
-    for check in checks::all() {
-        writeln!(page, "| `{}` | `{}` |", check.id, checks::long_name(check.rule)).unwrap();
-    }
-    expect_test::expect_file!["../../../../../docs/reference/check-names.md"].assert_eq(&page);
 }
 
 #[test]
