@@ -24,11 +24,11 @@ pub(crate) enum Part {
     FuzzTargets,
     /// Slow unit tests, and the long tests with real processes
     Slow,
-    /// Model checking, one iteration of the microbenchmarks, and clippy on what `cargo test` does not compile
+    /// Model checking, the generated code, one iteration of the microbenchmarks, and clippy on what `cargo test` does not compile
     Extras,
     /// The differential tests against etcd, repeated with etcd 3.5
     Etcd,
-    /// A rolling upgrade from each release under load, a rollback, and the last release's example
+    /// A rolling upgrade from each release under load, and a rollback
     Upgrade,
     /// Each release's regression plans pass as it stored them, and its other plans and scenarios load
     Plans,
@@ -60,6 +60,8 @@ pub(crate) enum Part {
     Dist,
     /// The console examples of the manual
     Manual,
+    /// The examples of the last release's manual work with the current code
+    Promise,
     /// The swarm (random-fault) scenarios, with new seeds
     Swarm,
 }
@@ -109,6 +111,7 @@ impl Part {
             Part::Install => install::check(root),
             Part::Dist => crate::reported(dist::check(root)),
             Part::Manual => manual::check(root),
+            Part::Promise => manual::promise::check(root),
             Part::Swarm => fresh_seeds::sweep(root, fresh_seeds::FEW),
         }
     }

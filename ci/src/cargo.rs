@@ -12,7 +12,7 @@ pub(crate) fn target(root: &Path) -> PathBuf {
     own.ancestors().nth(2).map_or_else(|| root.join("target"), Path::to_owned)
 }
 
-/// Returns a Cargo command without the caller's `RUSTFLAGS`, which would replace the simulated build's cfgs.
+/// Returns a Cargo command without the caller's `RUSTFLAGS`, which would replace the simulated build's cfg.
 pub(crate) fn cargo(root: &Path) -> Command {
     let mut command = Command::new("cargo");
     command.current_dir(root).stdin(Stdio::null());
@@ -45,7 +45,7 @@ pub(crate) fn clippy(root: &Path) -> bool {
         } else {
             [&clippy[..], &["--workspace"], &deny].concat()
         };
-    // With `--target`, the cfgs do not apply to proc macros and build scripts, so Cargo reuses their plain builds.
+    // With `--target`, the cfg does not apply to proc macros and build scripts, so Cargo reuses their plain builds.
     let simulated =
         ["--target", "host-tuple", "--config", SIMULATED_FLAGS, "-p", "mettle-platform"];
     run(root, "clippy, plain", &plain)
@@ -64,11 +64,12 @@ pub(crate) fn extras(root: &Path) -> bool {
         ("clippy, all programs", clippy, "--test * --bench * -- -D warnings"),
         ("model checking", test, "--lib -- --include-ignored consensus::tests::model:: stateright"),
         ("models of startup", optimised, "--lib -- --ignored startup::model::"),
+        ("generated code", "test -p mettle-api", "--features generate --test generated"),
         ("benchmarks", test, "--bench store_and_raft --bench wall_time --bench parsers"),
     ];
     steps.map(|(what, command, targets)| {
         run(root, what, &command.split(' ').chain(targets.split(' ')).collect::<Vec<_>>())
-    }) == [true; 5]
+    }) == [true; 6]
 }
 
 /// The crates whose unit tests also run in the simulated build.
@@ -149,15 +150,16 @@ pub(crate) fn scale(root: &Path, parts: Option<&str>) -> bool {
     run(root, "scale", &args)
 }
 
-/// The register's tests are few and short, so optimising would cost more time than it saves.
-pub(crate) const UNOPTIMISED: &[&str] =
-    &["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"];
+/// The example crates, each with its profile. The register's tests are too short to repay optimising.
+pub(crate) const EXAMPLES: [(&str, &[&str]); 3] = [
+    ("register", &["--config", "profile.dev.opt-level=0", "--config", "profile.dev.debug=false"]),
+    ("redb", &["--release"]),
+    ("openraft", &["--release"]),
+];
 
 /// Tests the example crates that use the simulator as a library. Each has its own workspace and lock file.
 pub(crate) fn example(root: &Path) -> bool {
-    let examples =
-        [("register", UNOPTIMISED), ("redb", &["--release"]), ("openraft", &["--release"])];
-    examples.map(|(name, profile)| test_example(root, &root.join("examples").join(name), profile))
+    EXAMPLES.map(|(name, profile)| test_example(root, &root.join("examples").join(name), profile))
         == [true; 3]
 }
 

@@ -1,14 +1,12 @@
-//! Tests a rolling upgrade from each release, whose `mettled` is built once and cached, and the last one's example.
+//! Tests a rolling upgrade from each release, whose `mettled` is built once and cached.
 #![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use crate::cargo::{self, cargo};
+use crate::cargo::cargo;
 use crate::releases::{RELEASES, WITHOUT_AUTH, export};
 use crate::tools::{directory, succeeds};
-
-const REGISTER: &str = "examples/register";
 
 /// The upgrade tests in `server/tests/it`.
 const ROLLING: &str = "etcdctl::upgrade::a_rolling_upgrade_and_a_rollback_under_load_lose_no_write";
@@ -22,7 +20,7 @@ pub(crate) fn check(root: &Path) -> bool {
     for commit in RELEASES {
         passed &= check_release(root, commit, &[ROLLING, RECORD]);
     }
-    passed & RELEASES.last().is_some_and(|last| released_example_passes(root, last))
+    passed
 }
 
 fn check_release(root: &Path, commit: &str, tests: &[&str]) -> bool {
@@ -40,23 +38,6 @@ pub(crate) fn released_server(root: &Path, commit: &str) -> Option<PathBuf> {
         return None;
     }
     Some(program)
-}
-
-/// Tests the release's sources of the register example, unchanged, against the current library.
-fn released_example_passes(root: &Path, commit: &str) -> bool {
-    let (current, copy) = (root.join(REGISTER), directory(root, &format!("example-{commit}")));
-    let path = |relative: &str| format!("path = \"{}/{relative}", current.display());
-    // The current manifest and lock file select the dependencies that the `example` part has built.
-    let is_copied = export(root, &format!("{commit}:sim/{REGISTER}"), &copy)
-        && std::fs::copy(current.join("Cargo.lock"), copy.join("Cargo.lock")).is_ok()
-        && std::fs::read_to_string(current.join("Cargo.toml"))
-            .map(|manifest| manifest.replace("path = \"..", &path("..")))
-            .and_then(|manifest| std::fs::write(copy.join("Cargo.toml"), manifest))
-            .is_ok();
-    if !is_copied {
-        anstream::eprintln!("ci: cannot copy the example of commit {commit} to {}", copy.display());
-    }
-    is_copied && cargo::test_example(root, &copy, cargo::UNOPTIMISED)
 }
 
 fn passes(root: &Path, name: &str, program: &Path) -> bool {

@@ -73,7 +73,7 @@ fn all(root: &Path) -> Vec<Finding> {
 }
 
 /// Reads every Rust file in the repository that is not generated, sorted by path.
-fn sources(root: &Path) -> Vec<Source> {
+pub(crate) fn sources(root: &Path) -> Vec<Source> {
     let read = |path: PathBuf| {
         let text = std::fs::read_to_string(root.join(&path)).ok()?;
         Some(Source { path: path.to_string_lossy().into_owned(), text })

@@ -64,7 +64,7 @@ fn fits(quoted: &str, printed: &str) -> bool {
 }
 
 /// Returns each fenced block of `page` as its info string and its lines.
-fn blocks(page: &str) -> Vec<(&str, Vec<&str>)> {
+pub fn blocks(page: &str) -> Vec<(&str, Vec<&str>)> {
     let mut blocks = Vec::new();
     let mut lines = page.lines();
     while let Some(line) = lines.next() {

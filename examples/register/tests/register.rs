@@ -127,6 +127,15 @@ fn the_invariant_sees_that_a_member_forgets_to_sync() {
     assert!(verdict.contains("::Members, with a test's own workload"), "{verdict}");
 }
 
+/// The register has no leader, and refuses a request whose ballot is overtaken.
+#[test]
+fn availability_is_checked_only_on_request() {
+    let simulation = mettle_sim::scenario(POWER).system(Members { forget_to_sync: false });
+    let simulation = simulation.workload(|_| PutsAndGets).seeds(0..3).shrink_for(Duration::ZERO);
+    let failure = simulation.service_rules().find().expect("it is less available than etcd");
+    assert!(failure.checker.starts_with("service."), "{failure}");
+}
+
 #[test]
 #[should_panic(expected = "the range of seeds is empty")]
 fn an_empty_range_of_seeds_fails() {

@@ -79,3 +79,9 @@ fn names(words: &str) -> Vec<String> {
     let flags = words.filter(|word| word.starts_with("--"));
     flags.map(|flag| format!("{command} {flag}")).chain([command.to_owned()]).collect()
 }
+
+/// The Rust block of `docs/simulator.md`.
+#[allow(dead_code, reason = "it is only compiled")]
+fn survives_power_loss() {
+    mettle_sim::scenario("power.toml").seeds(0..200).run();
+}

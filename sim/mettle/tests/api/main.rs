@@ -4,6 +4,7 @@
 
 mod actions;
 mod macros;
+mod manual;
 mod models;
 mod options;
 mod reports;

@@ -254,6 +254,7 @@ fn a_crash_may_lose_only_the_writes_that_the_test_allows() {
     let sim = short(Sim::engine::<InMemory<Elements, false>>(3), 1, crash);
     let summary = sim.clone().lost_writes(ms(1100)).try_run().unwrap().to_string();
     assert!(summary.contains("lost writes, acknowledged up to"), "{summary}");
+    fails(sim.clone().stale_reads(ms(500)), "consistency", &["a write is lost"]);
     fails(sim.clone().lost_writes(ms(500)), "consistency", &["a write is lost", "allowed  "]);
     rejects(
         sim.isolation("serializable"),

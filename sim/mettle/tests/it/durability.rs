@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{Read, Write};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use mettle::models::log::{Log, Op, Reply};
 use mettle::{Answer, Engine, Error, Node, Sim};
@@ -59,6 +60,7 @@ impl<const BUG: u8> Engine for FileLog<BUG> {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_synced_log_survives_the_default_faults() {
     let summary = Sim::engine::<FileLog<CORRECT>>(2).single_process().twice().try_run().unwrap();
     assert!(
@@ -79,6 +81,7 @@ fn a_log_that_is_not_synced_is_caught() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_log_that_acknowledges_during_its_sync_is_caught() {
     let found = failure(
         Sim::engine::<FileLog<DOES_NOT_AWAIT_ITS_SYNC>>(2)
@@ -108,6 +111,14 @@ fn a_synced_log_survives_every_crash_point() {
         .unwrap();
     // The second round has two power losses in each run.
     assert!(summary.runs > 50 && summary.faults > summary.runs, "{summary}");
+}
+
+#[test]
+fn garbage_in_a_shared_sector_destroys_a_synced_entry() {
+    let sim = Sim::engine::<FileLog<CORRECT>>(1).single_process().garbage_sectors();
+    let found =
+        failure(sim.scenario(BRIEF).seeds(0..1).crash_points(50).shrink_for(Duration::ZERO));
+    assert!(found.to_string().contains("garbage"), "{found}");
 }
 
 #[test]

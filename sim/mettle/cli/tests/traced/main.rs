@@ -4,6 +4,7 @@
 #[macro_use]
 extern crate mettle_testing;
 
+mod builder;
 mod commands;
 mod debugger;
 mod engines;

@@ -2,16 +2,15 @@
 //!
 //! Each page gets one bash session in an empty directory. Commands that begin with `cargo` are left to other tests:
 //! `sim/etcd/tests/scenarios` runs those of `cargo sim`, and a unit test parses those of `cargo ci`.
-#![allow(clippy::print_stderr, reason = "command-line output")]
 
 use std::fmt::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::{env, fs, io};
 
-use anstream::eprintln;
 use mettle_testing::transcript::{self, Example};
 
+use super::Page;
 use crate::cargo;
 
 /// Time limit for one page, in seconds.
@@ -20,39 +19,29 @@ const TIMEOUT: &str = "180";
 /// Minimum number of commands in the manual. Finding fewer means that it was parsed incorrectly.
 const MIN_COMMANDS: usize = 10;
 
-/// Builds the binaries and runs every page. Returns whether all examples behaved as quoted.
-pub(crate) fn check(root: &Path) -> bool {
-    if !cargo::binaries(root) {
-        return false;
-    }
-    let result = run_pages(root).and_then(|count| match count {
-        MIN_COMMANDS.. => Ok(()),
-        _ => Err(io::Error::other(format!("the manual has only {count} commands"))),
-    });
-    result.inspect_err(|error| eprintln!("ci: manual FAILED: {error}")).is_ok()
+/// What must be as the page says.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Compare {
+    ExitCodes,
+    Output,
 }
 
-/// Returns the number of commands that were run.
-fn run_pages(root: &Path) -> io::Result<usize> {
-    let mut pages = vec![root.join("README.md")];
-    for entry in fs::read_dir(root.join("docs"))? {
-        pages.push(entry?.path());
+/// Runs every page with the debug binaries of `root`.
+pub(super) fn run(root: &Path, pages: &[Page], compare: Compare) -> io::Result<()> {
+    let (target, mut count) = (cargo::target(root), 0);
+    for Page { path, text } in pages {
+        let scratch = target.join("manual").join(path.file_stem().unwrap_or_default());
+        count += run_page(text, &scratch, &target.join("debug"), compare)
+            .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
     }
-    pages.retain(|page| page.extension().is_some_and(|it| it == "md"));
-    pages.sort();
-    let target = cargo::target(root);
-    let mut count = 0;
-    for page in pages {
-        let text = fs::read_to_string(&page)?;
-        let scratch = target.join("manual").join(page.file_stem().unwrap_or_default());
-        count += run_page(&text, &scratch, &target.join("debug"))
-            .map_err(|error| io::Error::other(format!("{}: {error}", page.display())))?;
+    match count {
+        MIN_COMMANDS.. => Ok(()),
+        _ => Err(io::Error::other(format!("the manual has only {count} commands"))),
     }
-    Ok(count)
 }
 
 /// Runs the examples of `page` in `scratch/work`, with `binaries` first on the path. Keeps `scratch` on failure.
-fn run_page(page: &str, scratch: &Path, binaries: &Path) -> io::Result<usize> {
+fn run_page(page: &str, scratch: &Path, binaries: &Path, compare: Compare) -> io::Result<usize> {
     let mut examples = transcript::examples(page);
     examples.retain(|example| !example.command.starts_with("cargo "));
     let work = scratch.join("work");
@@ -73,7 +62,7 @@ fn run_page(page: &str, scratch: &Path, binaries: &Path) -> io::Result<usize> {
         let problem = match (code, example.difference_from(&output)) {
             (None, _) => format!("did not finish within {TIMEOUT} s"),
             (Some(code), _) if code != example.exit_code() => format!("exited with {code}"),
-            (_, Some(difference)) => difference,
+            (_, Some(difference)) if compare == Compare::Output => difference,
             _ => continue,
         };
         return Err(io::Error::other(format!("`{}` {problem}:\n{output}", example.command)));
@@ -98,10 +87,11 @@ mod tests {
 
     #[test]
     fn a_wrong_exit_code_or_quote_fails_the_page() {
-        let scratch = env::temp_dir().join(format!("mettle-manual-{}", std::process::id()));
+        let guard = tempfile::tempdir().unwrap();
+        let scratch = guard.path().join("scratch");
         let run = |lines: &str| {
             let page = format!("```text title=\"a\"\nhello\n```\n```console\n{lines}\n```\n");
-            run_page(&page, &scratch, &scratch).map_err(|error| error.to_string())
+            run_page(&page, &scratch, &scratch, Compare::Output).map_err(|error| error.to_string())
         };
         assert_eq!(run("$ false"), Err("`false` exited with 1:\n".to_owned()));
         assert_eq!(run("$ cat a\nbye"), Err("`cat a` does not print `bye`:\nhello\n".to_owned()));
