@@ -21,6 +21,7 @@ mod picture;
 mod python;
 mod released_plans;
 mod releases;
+mod slowest;
 mod systems;
 mod tidy;
 mod tools;
@@ -50,6 +51,12 @@ enum CiCommand {
     Lint,
     /// Run `cargo test`
     Test,
+    /// List the tests of `cargo test` that take the most CPU time
+    Slowest {
+        /// How many to list
+        #[arg(default_value_t = 40)]
+        count: usize,
+    },
     /// Run the checker's soak tests at full length; `cargo test` runs only a short version
     Soak {
         /// The soak test to run [default: all, followed by the swarm scenarios with fresh seeds]
@@ -114,6 +121,7 @@ fn main() -> ExitCode {
         CiCommand::Tidy => tidy::run(&root),
         CiCommand::Lint => Part::Lint.run(&root),
         CiCommand::Test => Part::Test.run(&root),
+        CiCommand::Slowest { count } => reported(slowest::run(&root, count)),
         CiCommand::Soak { item, seeds } => {
             cargo::soak(&root, item.as_deref(), seeds.as_deref())
                 && (item.is_some() || fresh_seeds::sweep(&root, fresh_seeds::MANY))

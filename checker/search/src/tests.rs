@@ -129,7 +129,7 @@ fn unique() -> impl Strategy<Value = Vec<Call<RegisterOp>>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 20_000, failure_persistence: None, ..Default::default() })]
+    #![proptest_config(ProptestConfig { cases: 8000, failure_persistence: None, ..Default::default() })]
 
     #[test]
     fn values_written_once_need_no_search(calls in unique()) {

@@ -151,6 +151,7 @@ fn corrupt(seeds: Range<u64>) {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn verdicts_agree_when_ids_are_reused() {
     // In the last two, an acknowledged revocation and an expiry of one id are not interchangeable.
     compare((0..1_500).chain([4_461, 9_250]));

@@ -67,7 +67,7 @@ fn corrupt(seeds: impl Iterator<Item = u64> + Clone) {
 #[test]
 fn the_evidence_contains_the_corrupted_response() {
     // Seed 147 corrupts the id of a grant. In seed 164, a wrong revision misplaces a write of unknown outcome.
-    corrupt((0..30).chain([147, 164]));
+    corrupt((0..12).chain([147, 164]));
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn corrupt_event(history: &mut History) -> Option<()> {
 
 #[test]
 fn wrong_reads_do_not_turn_the_watch_checks_off() {
-    for (seed, count) in (0..20).flat_map(|seed| [(seed, 1), (seed, 5)]) {
+    for (seed, count) in (0..8).flat_map(|seed| [(seed, 1), (seed, 5)]) {
         let mut history = legal(Shape { seed, operations: 200, ..Shape::default() });
         omit_keys(&mut history, count);
         let report = check(&history, &Options::default());

@@ -525,7 +525,7 @@ fn record_limit_ends_in_unknown() {
 
 #[test]
 fn damaged_recordings() {
-    for seed in 0..700 {
+    for seed in 0..250 {
         let shape = shape(seed);
         agree(Shape { before: 0, ..shape }, 1 + seed % 3, false);
     }

@@ -109,6 +109,7 @@ fn inferred_initial_store() {
 
 /// Violations that no initial store can explain are still found.
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn broken_history_with_an_inferred_initial_store() {
     let (mut broken, mut found) = (0, 0);
     for shape in shapes(0..600) {

@@ -42,6 +42,7 @@ fn unknown_outcomes_without_watchers() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn with_most_outcomes_unknown() {
     for seed in 0..600 {
         let shape = Shape { seed, unknown_per_mille: 400, watchers: 0, ..Shape::default() };

@@ -70,6 +70,7 @@ fn history(events: Vec<KeyValue>, read: KeyValue) -> History {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn without_another_violation_the_search_uses_its_budget() {
     let history = history([0, 1, 2].map(version).to_vec(), version(2));
     let report = check(&history, &Options { steps: 200_000, ..Options::default() });

@@ -115,6 +115,7 @@ fn evidence_needs_each_response() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn evidence_without_writes_needs_each_read() {
     let sizes = smallest(24, 160, true);
     assert!(sizes.iter().sum::<usize>() > 5 && sizes[2] > 0, "{sizes:?}");

@@ -53,6 +53,11 @@ impl Test {
         Test { name: name.into(), body: Box::new(body), needs: &[], is_slow: false }
     }
 
+    /// Returns the name by which a filter selects the test.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
     /// Makes the test run only if all of `needs` are present.
     pub fn needs(self, needs: &'static [Need]) -> Test {
         Test { needs, ..self }

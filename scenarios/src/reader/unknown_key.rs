@@ -119,6 +119,8 @@ pub(super) fn explain(
     (table, allowed): (&str, &[&str]),
     known: &[KnownKey],
 ) -> Diagnostic {
+    // It is compared with every known key, and may be as long as the file.
+    let wrong = &wrong[..wrong.floor_char_boundary(200)];
     let complaint = complaint.allowed(wrong, allowed).remedy("replace it with an allowed key");
     let description = |key: &str| {
         known.iter().find(|it| it.table == table && it.key == key).map_or("", |it| it.description)

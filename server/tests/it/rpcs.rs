@@ -21,20 +21,22 @@ use super::gateway::serve;
 const HEAD: &str = "| Service | Implemented | Not implemented |\n|---|---|---|\n";
 /// An empty, uncompressed gRPC message.
 const EMPTY: [u8; 5] = [0; 5];
+/// A message whose first field is `l`.
+const NAMED: [u8; 8] = [0, 0, 0, 0, 3, 0x0a, 1, b'l'];
 
-/// Returns whether the member implements `method`. Any status other than UNIMPLEMENTED counts.
+/// Returns whether the member implements `method`. Any response other than UNIMPLEMENTED counts.
 async fn is_implemented(mut channel: Channel, method: &MethodDescriptor) -> bool {
     let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
-    let call = Request::post(path).header("content-type", "application/grpc");
-    // An empty `Campaign` would wait a minute for the lease of the empty `Lock`.
-    let call = call.header("grpc-timeout", "2S");
-    let call = call.header("te", "trailers").body(Body::new(Full::from(Bytes::from(&EMPTY[..]))));
-    let response = match channel.call(call.unwrap()).await {
-        Err(status) if status.code() == Code::DeadlineExceeded => return true,
-        response => response.unwrap(),
-    };
+    let call = Request::post(&path).header("content-type", "application/grpc");
+    // With the same name, `Campaign` would wait for the lease of `Lock`.
+    let message: &[u8] = if method.name() == "Lock" { &NAMED } else { &EMPTY };
+    let call = call.header("grpc-timeout", "30S").header("te", "trailers");
+    let call = call.body(Body::new(Full::from(Bytes::from_static(message))));
+    let response = channel.call(call.unwrap()).await.expect(&path);
     let status = Status::from_header_map(response.headers());
-    status.is_none_or(|status| status.code() != Code::Unimplemented)
+    let code = status.map(|status| status.code());
+    assert_ne!(code, Some(Code::DeadlineExceeded), "{path} does not respond");
+    code != Some(Code::Unimplemented)
 }
 
 async fn table(to: SocketAddr) -> String {

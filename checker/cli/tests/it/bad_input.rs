@@ -81,7 +81,7 @@ fn huge_files() {
     std::fs::remove_dir_all(path("sparse-report")).expect("cleanup succeeds");
 }
 
-#[test]
+#[test(slow)]
 fn long_lines() {
     let long = "x".repeat(3_000_000);
     bytes("wide", long.as_bytes(), "the format is not recognised");

@@ -185,7 +185,7 @@ fn break_it(history: &mut History, what: u64) -> bool {
     false
 }
 
-#[test]
+#[test(slow)]
 fn broken_histories_stay_broken_as_etcd_reports() {
     for what in 0..7 {
         let mut broken = 0;

@@ -64,7 +64,7 @@ fn each_model_names_its_anomalies() {
     }
 }
 
-#[test]
+#[test(slow)]
 fn a_long_queue_needs_little_memory() {
     let each = |form: &str| -> String {
         (0..2_500).map(|value| form.replace('N', &value.to_string())).collect()

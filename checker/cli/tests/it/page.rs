@@ -139,7 +139,7 @@ fn table_is_sorted_by_time() {
     assert!(lines[2].ends_with("revision 2: /a=</script> @2"), "{table}");
 }
 
-#[test]
+#[test(slow)]
 fn long_history_is_drawn_around_its_violation() {
     let mut history = History::default();
     let many = 300_000;

@@ -31,6 +31,7 @@ mod why;
 mod workspace;
 
 use mettle_server::probe::NAMES;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -45,11 +46,17 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let slow = [scenarios(), planted(), searches()].into_iter().flatten().map(Test::slow);
-    mettle_testing::run(fuzz::tests().into_iter().chain(fast()).chain(slow).collect())
+    let mut listed: BTreeSet<&str> = include_str!("slow.txt").lines().collect();
+    let others: Vec<Test> = others()
+        .into_iter()
+        .map(|it| if listed.remove(it.name()) { it.slow() } else { it })
+        .collect();
+    assert!(listed.is_empty(), "slow.txt names tests that do not exist: {listed:?}");
+    mettle_testing::run(fuzz::tests().into_iter().chain(others).chain(slow).collect())
 }
 
-/// Returns the tests that every `cargo test` runs in addition to its search.
-fn fast() -> Vec<Test> {
+/// Returns the tests that every `cargo test` runs in addition to its search, unless `slow.txt` lists them.
+fn others() -> Vec<Test> {
     let mut tests = vec![
         Test::new("build::has planted bugs", simulator::has_planted_bugs),
         Test::new("build::results record the build", builds::are_named),

@@ -68,6 +68,7 @@ impl Client for Connection {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn network_and_clock_faults_are_survived_and_repeat_exactly() {
     let faults = "partition, slow_link, reset, isolate_client, flap, swizzle, loss, bandwidth, connect_hang, pause, suspend, slow_cpu, clock_drift";
     let sim = Sim::cluster(3, |node| serve(node, false)).clients::<Connection>(3).single_process();

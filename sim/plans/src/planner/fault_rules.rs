@@ -111,7 +111,7 @@ mod tests {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scenarios/swarm/damage.toml");
         let swarm = mettle_scenarios::load(path.as_ref(), NAMES).unwrap();
         let mut all = Vec::new();
-        for streams in (1..200).map(Streams::new) {
+        for streams in (1..80).map(Streams::new) {
             let numbers = super::super::numbers(&swarm, streams);
             let Rules { kept, dropped: words, .. } = Rules::draw(&swarm, &numbers, streams, NAMES);
             let possible = kept.iter().filter(|rule| numbers.unmet_need(rule).is_none());

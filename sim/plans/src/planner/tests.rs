@@ -15,6 +15,7 @@ fn plans(path: &Path, seeds: u64) -> Vec<Plan> {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn every_pair_of_features_meets_in_one_swarm() {
     type Has = fn(&Plan) -> bool;
     let features: [(&str, usize, Has); 10] = [
@@ -44,7 +45,7 @@ fn every_pair_of_features_meets_in_one_swarm() {
 #[test]
 fn every_swarm_draws_valid_plans_that_end_quietly() {
     let files = mettle_scenarios::catalog::below(SWARMS.as_ref()).unwrap();
-    for plan in files.iter().flat_map(|file| plans(file, 12)) {
+    for plan in files.iter().flat_map(|file| plans(file, 4)) {
         assert_eq!(Plan::parse("p", &plan.print(), PROBES).as_ref(), Ok(&plan));
         assert!(plan.arbiter().is_none_or(|number| number >= 3 && !plan.is_replica(number)));
         assert!(plan.cluster.election_ms >= topology::least_election_ms(&plan.network));

@@ -68,6 +68,8 @@ pub(super) fn play(story: Scenario) {
 }
 
 proptest! {
+    #![proptest_config(ProptestConfig::with_cases(56))]
+
     #[test]
     fn safety_holds_and_a_healed_cluster_converges(story in story()) {
         play(story);

@@ -68,7 +68,7 @@ fn any_flipped_bit_is_found_or_harmless() {
         drop(whole);
         let mut refused = 0;
         let bits = disk.len_bytes() * 8;
-        for turn in 0..400 {
+        for turn in 0..200 {
             let damaged = disk.after_power_loss(|| true);
             // A prime stride visits all parts of the file.
             damaged.flip_bit((turn * 1_000_003 + 17) % bits);

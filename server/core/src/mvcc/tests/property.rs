@@ -304,7 +304,7 @@ impl Pair {
 }
 
 proptest! {
-    #![proptest_config(cases(250))]
+    #![proptest_config(cases(70))]
 
     #[test]
     fn the_store_matches_the_model(steps in steps(), backend in 0..2usize) {

@@ -77,11 +77,13 @@ fn the_kv_hash_is_correct_or_an_error() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_backup_is_complete_or_an_error() {
     assert_correct_or_error(backup);
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_snapshot_is_complete_or_an_error() {
     assert_correct_or_error(|store| exported(store).map(|(_, chunks)| chunks));
 }

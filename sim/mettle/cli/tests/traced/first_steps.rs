@@ -7,7 +7,7 @@ use crate::holds::SCRIPT;
 use crate::project::{IDLE, Project};
 use crate::support::{PTRACE, assert_has};
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn the_generated_files_pass_and_catch_a_server_that_does_not_sync() {
     let project = Project::new("init", "", &[]);
     project.prints("init --language cobol", 4, &["python, go, java, node, rust"]);

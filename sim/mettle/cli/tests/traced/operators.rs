@@ -75,7 +75,7 @@ fn a_restart_script_sees_the_disk_before_the_node_repairs_it() {
     run("fsck-hangs", "sleep 99", 2, &["a script of the phase `restart` still runs"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn scripts_and_actions_on_a_node_survive_all_faults() {
     let tables = [
         shell("[[role]]\nnodes = 2\nleader.line = 'up'", "echo up; exec sleep 99"),

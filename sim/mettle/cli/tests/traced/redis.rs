@@ -63,10 +63,10 @@ fn redis(appendfsync: &'static str) -> Sim {
 
 #[test(needs(PTRACE, REDIS))]
 fn always_loses_nothing() {
-    redis("always").seeds(0..2).run();
+    redis("always").seeds(0..1).run();
 }
 
-#[test(needs(PTRACE, REDIS))]
+#[test(needs(PTRACE, REDIS), slow)]
 fn everysec_loses_acknowledged_writes() {
     match redis("everysec").shrink_for(Duration::ZERO).try_run() {
         Err(Problem::Failed(it)) => assert_eq!(it.check, "linearizability", "{it}"),

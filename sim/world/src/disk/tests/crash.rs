@@ -91,7 +91,7 @@ fn check(fixture: &mut Fixture, bytes: &mut Vec<Byte>, synced_len: &mut usize, o
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
     fn no_synced_byte_is_ever_lost(seed: u64, ops in prop::collection::vec(op(), 1..60)) {

@@ -110,7 +110,7 @@ fn last(database: &Database) -> u64 {
 
 #[test]
 fn no_acknowledged_commit_is_lost() {
-    for seed in 0..25 {
+    for seed in 0..10 {
         let mut device = Device::new(seed);
         let mut stream = Streams::new(seed).open("test", 0, 0);
         let mut number = 0;

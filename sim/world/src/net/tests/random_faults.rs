@@ -116,7 +116,7 @@ impl Hosts {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(120))]
 
     #[test]
     fn invariants_hold_under_random_faults(

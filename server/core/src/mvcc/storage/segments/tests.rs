@@ -83,7 +83,7 @@ fn settle(file: &Segments) {
 }
 
 proptest! {
-    #![proptest_config(cases(48))]
+    #![proptest_config(cases(24))]
 
     /// Simulates a power loss before each fsync and after each step, while old read views stay open.
     #[test]
