@@ -96,6 +96,7 @@ fn omit_keys(history: &mut History, count: usize) -> Vec<u64> {
 
 /// An omitted key looks deleted, which misleads the search at an earlier revision.
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_read_that_omits_a_key_is_named_first() {
     let mut tried = 0;
     for (seed, count) in (0..30).flat_map(|seed| [(seed, 1), (seed, 3)]) {

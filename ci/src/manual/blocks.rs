@@ -6,8 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use mettle_scenarios::Loader;
-use mettle_scenarios::fault::Group;
-use mettle_scenarios::names::Names;
 use mettle_scenarios::system::{Image, Meanings, SystemFile};
 use mettle_sweep::known::Known;
 use mettle_testing::transcript;
@@ -46,7 +44,11 @@ pub(super) fn problems(root: &Path, pages: &[Page]) -> Vec<String> {
             }
         }
         let code = text.split('`').skip(1).step_by(2);
-        let shown: BTreeSet<_> = code.flat_map(|it| it.split(['.', ':']).map(first_word)).collect();
+        let names = code.flat_map(|it| {
+            let calls = it.split('.').filter(|it| it[first_word(it).len()..].starts_with('('));
+            calls.chain(it.split("::").skip(1)).map(first_word)
+        });
+        let shown: BTreeSet<_> = names.collect();
         for name in shown.intersection(&methods).filter(|name| !is_called(name)) {
             found(format!("no test calls `{name}`"));
         }
@@ -79,8 +81,7 @@ fn load(root: &Path, block: &str) -> Result<(), String> {
     }
     let head = unless("title", "title = 't'\nwhy = 'w'\n");
     let probes: Vec<&str> = block.split("probe:").filter_map(|it| it.split('"').next()).collect();
-    let (mut loader, mut names) = (Loader::new(&probes[1..], 7), Names::default());
-    names.add_action("remove", Group::Any);
+    let mut loader = Loader::new(&probes[1..], 7);
     let is_system = ["[[role]]", "[clients]", "[[action]]", "[[script]]"].into_iter().any(has);
     let rest = if is_system {
         loader = loader.for_system_file("[cluster]\nmembers = 3");
@@ -88,12 +89,11 @@ fn load(root: &Path, block: &str) -> Result<(), String> {
     } else {
         unless("[cluster]", unless("extends", "[cluster]\nmembers = 3"))
     };
-    let text = format!("{head}{block}\n{rest}");
+    // Only the `mettle` crate declares the kind of a system's own action.
+    let text = format!("{head}{block}\n{rest}").replace("kind = \"remove\"", "kind = 'kill'");
     // `extends` finds the shipped scenarios from here.
     let file = root.join("scenarios/example.toml");
-    loader
-        .parse_with_names(&file.to_string_lossy(), "example", &text, names)
-        .map_err(|error| error.to_string())?;
+    loader.parse(&file.to_string_lossy(), "example", &text).map_err(|error| error.to_string())?;
     if is_system { load_system(&text) } else { Ok(()) }
 }
 
@@ -102,6 +102,9 @@ fn load_system(text: &str) -> Result<(), String> {
     for line in text.lines().filter(|line| line.starts_with("mount.")) {
         let directory = line.rsplit('"').nth(1).unwrap_or_default();
         std::fs::create_dir(project.path().join(directory)).map_err(|error| error.to_string())?;
+    }
+    for program in text.split("[\"./").skip(1).map(first_word) {
+        std::fs::write(project.path().join(program), "").map_err(|error| error.to_string())?;
     }
     let open_image = |_: &Path, _: &str| {
         Ok(Image { entry_point: vec!["server".to_owned()], ..Image::default() })

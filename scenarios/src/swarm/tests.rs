@@ -41,6 +41,7 @@ fn swarm(text: &str) -> Result<Swarm, LoadError> {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn each_fault_is_drawn_by_some_seed_and_none_that_is_left_out() {
     let swarm = swarm("faults = 6\nunrest_permille = 0\nwithout = ['kill', 'wipe']").unwrap();
     for members in [1, 3, 5] {

@@ -186,7 +186,7 @@ async fn a_leader_whose_store_hangs_transfers_leadership() {
 }
 
 /// Leadership changes during the outage, so the new leader does not know the match index of the member that is down.
-#[test]
+#[test(slow)]
 #[tokio::main(flavor = "current_thread")]
 async fn a_restarted_member_catches_up_from_the_log() {
     let mut declared = declare("trio-away");

@@ -81,7 +81,7 @@ fn a_stopped_member_can_be_exported() {
     migrates(Binary::Mettled, Binary::Mettled, 1, saved_stopped);
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn restored_members_may_start_as_existing() {
     let before = Cluster::start(Binary::Mettled, 1);
     assert_eq!(before.etcdctl(&["put", "k", "saved"], ""), "OK\n");
@@ -100,7 +100,7 @@ fn restored_members_may_start_as_existing() {
     assert_eq!(wait_until(|| after.etcdctl(&get, "") == "saved\n"), Ok(()));
 }
 
-#[test(needs(ETCD, ETCDCTL))]
+#[test(needs(ETCD, ETCDCTL), slow)]
 fn a_mettled_snapshot_restores_into_etcd() {
     migrates(Binary::Mettled, Binary::Etcd, 1, saved_running);
 }

@@ -50,7 +50,7 @@ fn assert_reported(cluster: &Cluster, n: usize, text: &str, metric: &str) {
     .unwrap();
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn the_only_current_copy_cannot_be_removed() {
     let mut cluster = with_arbiter();
     let first = id(&cluster, 0, "m1");

@@ -49,7 +49,7 @@ fn a_divergent_member_is_repaired_by_the_initial_or_periodic_check() {
     }
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn a_divergent_member_is_repaired_after_a_compaction() {
     let flags = ["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=200ms"];
     let cluster = with_a_wrong_state(3, &flags);
@@ -63,7 +63,7 @@ fn a_divergent_member_is_repaired_after_a_compaction() {
     );
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn the_alarm_is_raised_when_no_quorum_agrees() {
     let cluster = with_a_wrong_state(2, &["--initial-corrupt-check"]);
     let is_raised = || cluster.etcdctl(&["alarm", "list"], "").contains("alarm:CORRUPT");

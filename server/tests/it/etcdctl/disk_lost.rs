@@ -67,7 +67,7 @@ fn a_restored_member_rejoins_after_a_wipe_or_a_second_restore() {
     });
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn a_wiped_member_rejoins_without_losing_an_acknowledged_write() {
     let mut cluster = Cluster::start(Binary::Mettled, 3);
     keeps_the_acknowledged_write(&mut cluster, |_| ());

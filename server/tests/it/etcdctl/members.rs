@@ -214,7 +214,7 @@ fn force_new_cluster_continues_with_a_single_member() {
     assert_eq!(cluster.etcdctl(&[&endpoint, "get", "d", "--print-value-only"], ""), "later\n");
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn invalid_changes_are_rejected_with_etcds_messages() {
     let mut cluster = Cluster::start(Binary::Mettled, 3);
     let (_, url) = cluster.declare_another();

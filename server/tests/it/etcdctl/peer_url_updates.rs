@@ -151,7 +151,7 @@ impl Trio {
     }
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn a_member_that_moves_takes_part_at_its_old_address_and_then_at_its_new_one() {
     let mut trio = Trio::start();
     trio.announce(&[0]);

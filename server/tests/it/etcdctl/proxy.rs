@@ -163,9 +163,9 @@ fn a_namespace_hides_other_keys(cluster: &Cluster) {
         id
     };
     let (own, foreign) = (grant("team/leased"), grant("other/leased"));
-    assert!(proxy.etcdctl(cluster, &format!("lease keep-alive {own} once")).contains("TTL(600)"));
+    assert!(proxy.etcdctl(cluster, &format!("lease keep-alive {own} --once")).contains("TTL(600)"));
     let (renew, revoke) =
-        (format!("lease keep-alive {foreign} once"), format!("lease revoke {foreign}"));
+        (format!("lease keep-alive {foreign} --once"), format!("lease revoke {foreign}"));
     for line in ["compact 2", "lease list", &renew, &revoke] {
         assert!(proxy.etcdctl(cluster, line).contains("beyond the proxy's --namespace"), "{line}");
     }

@@ -199,7 +199,7 @@ fn a_forked_member_keeps_its_history_by_a_force() {
     until(&cluster, 0, "get k", "later");
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn a_rejoin_sets_a_damaged_wal_aside() {
     const SEGMENT: &str = "wal/0000000000000001.wal";
     let mut cluster = Cluster::start_some(Binary::Mettled, 3, 0);

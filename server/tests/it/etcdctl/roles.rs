@@ -81,13 +81,13 @@ fn a_read_replica_serves_reads_and_stays_a_learner() {
 }
 
 /// A follower responds before the leader has committed, so the leader's read is the one that could be stale.
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 #[tokio::main]
 async fn a_write_at_a_follower_is_visible_at_every_member() {
     let cluster = Cluster::start(Binary::Mettled, 3);
     let (leader, members) =
         (cluster.leader(), [0, 1, 2].map(|n| client(&cluster, &[n], Options::default())));
-    for round in 0..40 {
+    for round in 0..100 {
         let key = format!("k{round}");
         let written = put(&members[(leader + 1 + round % 2) % 3], &key, "v").await;
         for member in members.iter().cycle().skip(leader).take(3) {

@@ -52,7 +52,7 @@ fn saved() -> (Cluster, String) {
     (etcd, file)
 }
 
-#[test(needs(ETCD, ETCDCTL))]
+#[test(needs(ETCD, ETCDCTL), slow)]
 fn members_start_from_directories_that_etcdctl_restored() {
     let (etcd, file) = saved();
     let restored = Cluster::restored_by(Binary::Etcd, Binary::Mettled, 3, &file, &[]);

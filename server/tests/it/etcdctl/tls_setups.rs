@@ -50,7 +50,7 @@ fn refuses_plaintext(addr: SocketAddr) {
     assert!(!response.starts_with(b"HTTP/"), "{addr}: {}", String::from_utf8_lossy(&response));
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 fn three_members_generate_their_own_certificates() {
     const SKIP_VERIFY: &str = "--insecure-skip-tls-verify";
     let scratch = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();

@@ -92,6 +92,7 @@ fn a_stale_read_needs_no_fault() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_fault_aims_at_the_reported_leader() {
     let fault = "[[fault]]\nkind = 'kill'\ntarget = 'leader'\nat = '8s'";
     let found = failure(

@@ -166,6 +166,7 @@ fn a_wiped_node_excuses_no_outage() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_node_must_not_exit() {
     fails(cluster(Quirk::Exits, ""), "no_exit", &["m1 exited"]);
     let on_another_node = "{ kind = 'kill', target = 'm2', at = '6s', for = '100ms' }";

@@ -99,6 +99,7 @@ fn a_log_that_acknowledges_during_its_sync_is_caught() {
 const BRIEF: &str = "title = 'Brief'\nwhy = 'Few crash points.'\n[cluster]\nmembers = 1\n[traffic]\nduration = '1s'\npace = '100ms'";
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_synced_log_survives_every_crash_point() {
     let summary = Sim::engine::<FileLog<CORRECT>>(1)
         .single_process()
@@ -116,8 +117,12 @@ fn a_synced_log_survives_every_crash_point() {
 #[test]
 fn garbage_in_a_shared_sector_destroys_a_synced_entry() {
     let sim = Sim::engine::<FileLog<CORRECT>>(1).single_process().garbage_sectors();
-    let found =
-        failure(sim.scenario(BRIEF).seeds(0..1).crash_points(50).shrink_for(Duration::ZERO));
+    let found = failure(
+        sim.faults("torn_write")
+            .duration(Duration::from_secs(2))
+            .seeds(0..50)
+            .shrink_for(Duration::ZERO),
+    );
     assert!(found.to_string().contains("garbage"), "{found}");
 }
 

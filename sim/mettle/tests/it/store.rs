@@ -133,6 +133,7 @@ fn the_default_values_are_large() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_durable_store_must_not_wait_for_a_flush() {
     fails(table::<Small<false>, SYNCS_AT_FLUSH>(CRASHES), "linearizability", &["held"]);
 }
@@ -143,11 +144,13 @@ fn a_flush_must_sync() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_batch_is_lost_as_a_whole() {
     fails(table::<Small<true>, SPLITS_BATCHES>(CRASHES), "linearizability", &["held"]);
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_deleted_key_must_not_return() {
     fails(
         table::<Small<false>, DOES_NOT_LOG_DELETES>(CRASHES),

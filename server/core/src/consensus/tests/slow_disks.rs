@@ -49,6 +49,7 @@ impl Slow {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_leader_stays_while_all_disks_are_slow() {
     for seed in 1..=2 {
         let mut slow = Slow::new(seed, 1);

@@ -89,6 +89,7 @@ fn a_snapshot_is_complete_or_an_error() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn watch_history_is_complete_or_an_error() {
     assert_correct_or_error(history);
 }

@@ -32,7 +32,7 @@ fn restored(from: &Cluster, binary: Binary, flags: &[&str]) -> Cluster {
     cluster
 }
 
-#[test(needs(ETCD, ETCDCTL))]
+#[test(needs(ETCD, ETCDCTL), slow)]
 fn users_and_roles_survive_a_round_trip_through_etcd() {
     let first = protected(Binary::Mettled);
     let etcd = restored(&first, Binary::Etcd, &[]);
@@ -43,7 +43,7 @@ fn users_and_roles_survive_a_round_trip_through_etcd() {
     assert_eq!(User::anonymous(&open, 0).get("r"), OK);
 }
 
-#[test(needs(ETCD))]
+#[test(needs(ETCD), slow)]
 fn a_takeover_keeps_users_and_roles() {
     let mut cluster = protected(Binary::Etcd);
     cluster.stop(0);

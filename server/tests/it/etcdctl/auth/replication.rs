@@ -10,7 +10,7 @@ use crate::etcdctl::cluster::{Binary, Cluster, EARLIER_BUILD, wait_until};
 
 /// etcd#14648, etcd#13205 and etcd#20874: permissions, tokens and lease expiry must work after a snapshot install, and
 /// so must a learner promotion that a follower forwards.
-#[test]
+#[test(slow)]
 fn a_member_that_installs_a_snapshot_has_the_users_and_their_tokens() {
     let mut cluster = start(Binary::Mettled, 3, &[]);
     let root = enable(&cluster);
@@ -142,7 +142,7 @@ fn a_new_member_serves_nothing_before_it_has_caught_up() {
     );
 }
 
-#[test]
+#[test(slow)]
 fn writes_do_not_fail_while_unrelated_permissions_change() {
     let cluster = start(Binary::Mettled, 3, &[]);
     let root = enable(&cluster);

@@ -90,7 +90,7 @@ async fn follows_the_policy(binary: Binary) {
     wait_until(|| get(rejected.addr, "/health").contains("the cache user is rejected")).unwrap();
 }
 
-#[test(needs(ETCDCTL))]
+#[test(needs(ETCDCTL), slow)]
 #[tokio::main]
 async fn cached_watchers_follow_the_policy() {
     follows_the_policy(Binary::Mettled).await;

@@ -93,7 +93,11 @@ fn the_page_of_guarantees_is_current() {
     section(&mut page, AVAILABILITY, service::RULES.map(|(name, _)| name));
     let of_run = OF_RUN.map(|(name, ..)| name).into_iter().chain(OF_ACTIVITY.map(|(name, _)| name));
     section(&mut page, "## Checks of a whole run", of_run);
-    section(&mut page, RUN_TIME, checks::all().map(|check| check.id));
+    section(
+        &mut page,
+        RUN_TIME,
+        checks::all().map(|check| check.id).filter(|id| !id.starts_with("example.")),
+    );
     expect_test::expect_file!["../../../../../docs/guarantees.md"].assert_eq(&page);
 }
 

@@ -74,6 +74,7 @@ fn a_process_that_is_killed_at_a_breakpoint_does_nothing_more() {
 }
 
 #[test(needs(PTRACE, ETCD, ETCDCTL))]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_stripped_go_program_stops_at_a_method() {
     let world = &mut World::new(1);
     start_cluster(world);

@@ -9,7 +9,7 @@ use crate::support::{PTRACE, assert_has, brief, error, failure};
 const KILL: &str = "kind = 'kill'\nat = '700ms'\nfor = '100ms'\n";
 
 fn shell(script: &str) -> Command {
-    Command::new("sh").args(["-c", script])
+    Command::new("sh").args(["-c", script]).mount("/tools", "/usr/bin").env("PATH", "/tools")
 }
 
 fn idle(nodes: u32) -> Role {

@@ -68,7 +68,7 @@ fn debug(project: &Project, replay: &str, commands: &[&str]) -> (String, String)
     (session, String::from_utf8(mettle.wait_with_output().unwrap().stdout).unwrap())
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_replay_stops_at_any_time_and_describes_each_node() {
     let project = crashed("still");
     let parts = [
@@ -127,7 +127,7 @@ fn gdb_starts_a_replay_on_its_standard_streams_and_stops_at_the_crash() {
 }
 
 /// The run depends on holds, which step threads and set breakpoints of their own.
-#[test(needs(PTRACE, GDB))]
+#[test(needs(PTRACE, GDB), slow)]
 fn breakpoints_watchpoints_and_steps_leave_the_event_hash_of_a_race_unchanged() {
     let project = Project::new("race", "faults = []", &[ROLE, SCRIPT]);
     project.compile(LOST_UPDATE);
@@ -173,7 +173,7 @@ fn breakpoints_watchpoints_and_steps_leave_the_event_hash_of_a_race_unchanged() 
     assert_has(&replay, &["the same as recorded"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_harmless_edit_changes_no_run_and_another_is_named() {
     let project = Project::new("edits", "faults = ['kill', 'pause']", &[ROLE, SCRIPT]);
     project.compile(CRASH);

@@ -5,7 +5,7 @@ use crate::support::PTRACE;
 
 const PASSES: &str = "[[script]]\nphase = 'final'\ncommand = ['true']\n";
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn an_action_a_leader_test_and_a_written_fault_must_work_in_some_run() {
     let kill = "[[fault]]\nkind = 'kill'\nat = '500ms'\nfor = '100ms'";
     let sweep = |name, table: &str, code, part| {

@@ -38,7 +38,7 @@ pub(crate) const LOST_UPDATE: &str = r#"
         pause();
     }"#;
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn holds_find_a_lost_update_and_the_shrinker_keeps_one() {
     let project = Project::new("lost-update", "faults = []", &[ROLE, SCRIPT]);
     project.compile(LOST_UPDATE);

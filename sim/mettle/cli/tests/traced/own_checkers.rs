@@ -19,7 +19,7 @@ fn project(name: &str, generator: &str, checker: &str) -> Project {
     Project::new(name, "faults = []", &[IDLE, &shell(&keys, CLIENT)])
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn generated_operations_are_judged_shrunk_and_replayed() {
     let project = project("own", NUMBERS, NO_ODD_RESULT);
     let parts = ["consistency: a double is odd", "double 5 → 11", "to 0 faults, 1 operation,"];

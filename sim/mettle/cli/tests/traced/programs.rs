@@ -76,7 +76,7 @@ fn a_long_loop_that_counts_while_it_waits_ends() {
     project("long-counting", definitions, main, &[]).prints("run s.toml", 0, &["1 run passed"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_loop_that_ends_by_its_count_is_not_preempted() {
     let main = "for (volatile long turns = 0; turns < 1000000000; turns++) {}";
     project("bounded", "", main, &[]).prints(

@@ -63,7 +63,7 @@ fn redis(appendfsync: &'static str) -> Sim {
 
 #[test(needs(PTRACE, REDIS))]
 fn always_loses_nothing() {
-    redis("always").seeds(0..1).run();
+    redis("always").seeds(0..2).run();
 }
 
 #[test(needs(PTRACE, REDIS), slow)]

@@ -20,7 +20,7 @@ fn a_history_is_checked_and_its_failure_is_shrunk_and_replayed() {
     project.prints(&format!("replay {REPORT}"), 1, &["linearizability"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn shards_resume_and_merge_and_a_second_night_has_seen_the_failure() {
     let project = Project::new("nights", "faults = []", &[IDLE, &clients(r#""ok":null"#)]);
     let sweep = "sweep s.toml --seeds 0..4 --shrink-seconds 0";
@@ -95,7 +95,7 @@ fn a_sweep_whose_faults_tested_nothing_does_not_pass() {
     sweep("--faults kil", 4, &["did you mean `kill`?"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_failed_open_explains_only_a_bad_descriptor() {
     let run = |name, work: &str, message: &str, code, part| {
         let script = format!(
@@ -112,7 +112,7 @@ fn a_failed_open_explains_only_a_bad_descriptor() {
     run("opened", "head -c 9999 /dev/zero >&3", "fatal: Bad file descriptor", 1, "no_exit");
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_disk_error_explains_only_an_abort_that_announces_it() {
     let run = |name, ending: &str, code, part| {
         let script = format!(
@@ -131,7 +131,7 @@ fn a_disk_error_explains_only_an_abort_that_announces_it() {
     run("usage", usage, 1, "its fatal message: \"no quorum\"");
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_known_failure_can_require_a_disk_fault_that_still_lasts() {
     let run = |name, length, code, part| {
         let script = "exec 3>file 2>/dev/null; while echo >&3; do sleep 0.05; done; sleep 0.5; kill -ABRT $$";
@@ -224,7 +224,7 @@ fn an_escape_leaves_the_log() {
     assert_has(&project.report("log.txt"), &["before"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_power_loss_ends_every_process_and_keeps_the_initial_disk() {
     let role = shell(
         "[[role]]\nuser = 7\nfiles.'/data/seed' = '{name} {word}'\nready.line = 'up {name}'",

@@ -128,7 +128,7 @@ fn each_model_catches_each_flaw_that_it_forbids() {
     assert!(wrong.is_empty(), "{wrong}");
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_lock_must_be_granted_after_the_faults() {
     let project = toy("toy-lock");
     project.prints(
@@ -139,7 +139,7 @@ fn a_lock_must_be_granted_after_the_faults() {
     project.prints("run s.toml --set model=lock --set flaw=starves", 2, &["never granted"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_follower_may_fail_all_dequeues_and_hides_no_loss() {
     let project = toy("toy-followers");
     let run = "run s.toml --set only=ONLY_LEADER --set model=queue";
@@ -157,7 +157,7 @@ fn each_model_passes_with_followers_that_refuse_writes_or_everything() {
     }
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn each_key_and_each_node_must_take_writes() {
     let project = toy("toy-writes");
     project.prints("run s.toml --set flaw=one-key-read-only", 2, &["Put(1, ", "read-only"]);
