@@ -8,7 +8,7 @@ use clap::ValueEnum;
 
 use crate::{
     benchmark, cargo, determinism, dist, executables, fresh_seeds, install, manual, python,
-    released_plans, systems, tidy, tools, upgrade,
+    stored_plans, systems, tidy, tools, upgrade,
 };
 
 /// A part of `cargo ci all`. The parts run in the order declared here.
@@ -96,7 +96,7 @@ impl Part {
             Part::Extras => cargo::extras(root),
             Part::Etcd => tools::with_etcd_3_5(root),
             Part::Upgrade => upgrade::check(root),
-            Part::Plans => released_plans::check(root),
+            Part::Plans => stored_plans::check(root),
             Part::UnitSim => cargo::simulated_unit_tests(root),
             Part::Scenarios => group(scenarios),
             Part::Same => determinism::same(root),

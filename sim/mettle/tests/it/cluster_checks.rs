@@ -175,6 +175,7 @@ fn a_node_must_not_exit() {
 }
 
 #[test]
+#[ignore = "slow: `cargo ci all` runs it"]
 fn a_loss_is_read_before_it_is_overwritten() {
     for seed in 0..3 {
         fails(
