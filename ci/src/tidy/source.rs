@@ -9,10 +9,12 @@ const LINES_MAX: usize = 500;
 const SLOW: &str = "#[ignore = \"slow: `cargo ci all` runs it\"]";
 
 /// The test targets that use `mettle-testing` in place of libtest.
-const OWN_HARNESS: [&str; 5] = [
+const OWN_HARNESS: [&str; 7] = [
     "server/tests/it/",
     "checker/cli/tests/",
-    "sim/etcd/tests/",
+    "sim/etcd/tests/real/",
+    "sim/etcd/tests/sabotages/",
+    "sim/etcd/tests/scenarios/",
     "sim/linux/ptrace/tests/",
     "sim/mettle/cli/tests/traced/",
 ];
