@@ -21,4 +21,4 @@ jobs:
         if: failure()
         with:
           name: reports
-          path: target/reports/
+          path: target/simulations/

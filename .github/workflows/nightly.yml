@@ -25,14 +25,15 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y etcd-server etcd-client gdb redis-server
       # The run id is the same for all shards and for a rerun, even across midnight.
       - run: cargo ci nightly --hours 2 --seed-base ${{ github.run_id }} --shard ${{ matrix.shard }}/${{ strategy.job-total }}
+      # An artifact has the contents of its path, and the merge expects SHARD/nightly.
+      - run: mkdir -p target/nightly shard && mv target/nightly shard
+        if: always()
       - uses: actions/upload-artifact@v4
         if: always()
         with:
           name: shard-${{ matrix.shard }}
           overwrite: true
-          path: |
-            target/nightly/
-            target/shrunk/
+          path: shard/
   merge:
     needs: shard
     if: ${{ !cancelled() }}

@@ -28,7 +28,7 @@ spec:
           command: [sh, -ec]
           args:
             - |
-              apt-get update && apt-get install -y etcd-server etcd-client redis-server python3-pip
+              apt-get update && apt-get install -y chromium etcd-server etcd-client redis-server python3-pip
               git clone "$SOURCE" /mettle
               cd /mettle
               git checkout --detach "$COMMIT"

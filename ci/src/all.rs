@@ -7,7 +7,7 @@ use anstream::eprintln;
 use clap::ValueEnum;
 
 use crate::{
-    benchmark, cargo, determinism, dist, executables, fresh_seeds, install, manual, python,
+    benchmark, cargo, determinism, dist, executables, fresh_seeds, install, manual, pages, python,
     stored_plans, systems, tidy, tools, upgrade,
 };
 
@@ -62,6 +62,8 @@ pub(crate) enum Part {
     Manual,
     /// The examples of the last release's manual work with the current code
     Promise,
+    /// Each kind of HTML page works in Chromium, at full and at half width
+    Pages,
     /// The swarm (random-fault) scenarios, with new seeds
     Swarm,
 }
@@ -112,6 +114,7 @@ impl Part {
             Part::Dist => crate::reported(dist::check(root)),
             Part::Manual => manual::check(root),
             Part::Promise => manual::promise::check(root),
+            Part::Pages => pages::check(root),
             Part::Swarm => fresh_seeds::sweep(root, fresh_seeds::FEW),
         }
     }

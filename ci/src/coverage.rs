@@ -45,6 +45,7 @@ pub(crate) fn run(root: &Path, args: &CoverageArgs) -> Result<(), String> {
     let _ = std::fs::remove_dir_all(&counts);
     let mut sweep = Command::new(&program);
     sweep.current_dir(root).arg("sweep").args(&args.scenarios).args(["--seeds", &args.seeds]);
+    sweep.args(["--keep-going", "--shrink-seconds", "0"]);
     // With `%4m`, the runs add their counts to four shared files.
     let swept = sweep.env("LLVM_PROFILE_FILE", counts.join("%4m.profraw")).status();
     let swept = swept.map_err(|cause| format!("cannot start the simulator: {cause}"))?;

@@ -32,7 +32,8 @@ pub(crate) fn profiles(root: &Path) -> bool {
 fn hashes(root: &Path, alias: &str) -> Option<BTreeMap<String, String>> {
     let file = target(root).join(format!("hashes-{alias}.ndjson"));
     let _ = std::fs::remove_file(&file);
-    let options = ["--seeds", "1..2", "--checkpoint", &file.to_string_lossy()];
+    let checkpoint = format!("--checkpoint={}", file.display());
+    let options = ["--seeds", "1..2", "--keep-going", "--shrink-seconds", "0", &checkpoint];
     // A directory would also select its saved plans, which are made for their own seeds.
     let mut files = Vec::new();
     for directory in SHIPPED {

@@ -10,7 +10,7 @@ use mettle_testing::transcript;
 use crate::cargo::{self, cargo, target};
 use crate::releases::RELEASES;
 use crate::tools::{self, succeeds};
-use crate::upgrade;
+use crate::{findings, upgrade};
 
 /// The scenario of each known bug, and a part of the reason of its failure on etcd 3.5.1.
 const BUGS: [(&str, &str); 19] = [
@@ -57,10 +57,8 @@ pub(crate) fn check(root: &Path) -> bool {
     let bugs = BUGS.map(|(scenario, reason)| {
         // No entry of an unfixed bug may hide a fixed one.
         let mut search = sweep(root, scenario, &old, SEARCHED_SEEDS);
-        let failed = search.args(["--max-failures", "1", "--known"]).arg(&list).output();
-        let is_found = failed.is_ok_and(|it| {
-            it.status.code() == Some(1) && String::from_utf8_lossy(&it.stdout).contains(reason)
-        });
+        let failed = search.args(["--json", "--known"]).arg(&list).output();
+        let is_found = failed.is_ok_and(|it| findings::is_broken_by(&it, reason));
         if !is_found {
             eprintln!("ci: executables FAILED: {scenario} does not show `{reason}` in etcd 3.5.1");
         }
@@ -104,6 +102,7 @@ fn entries_of_current_etcd() -> String {
 fn sweep(root: &Path, scenario: &str, server: &Path, seeds: &str) -> Command {
     let mut sweep = cargo(root);
     sweep.args(["--quiet", "sim-lto", "sweep", scenario, "--seeds", seeds, "--server"]).arg(server);
+    sweep.args(["--shrink-seconds", "0"]);
     sweep
 }
 
@@ -119,7 +118,8 @@ fn readme_example(root: &Path, etcd: &Path) -> bool {
     let section = readme.split("\n## ").find(|it| it.contains(DEBIAN_ETCD)).unwrap_or_default();
     let examples = transcript::examples(section);
     // A report of another release would give the new one another name.
-    for report in section.split_whitespace().filter(|it| it.starts_with("target/reports/etcd-")) {
+    for report in section.split_whitespace().filter(|it| it.starts_with("target/simulations/etcd-"))
+    {
         let _ = std::fs::remove_dir_all(root.join(report));
     }
     !examples.is_empty()

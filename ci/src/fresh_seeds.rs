@@ -40,7 +40,7 @@ struct FailedSeed {
 pub(crate) fn sweep(root: &Path, seeds: u64) -> bool {
     let (base, range) = (base(), format!("0..{seeds}"));
     let mut args = vec!["sim-lto", "sweep", "scenarios/swarm", "--fresh", "--seed-base", &base];
-    args.extend(["--seeds", &range, "--same", "10%"]);
+    args.extend(["--seeds", &range, "--same", "10%", "--keep-going", "--shrink-seconds", "0"]);
     let command = format!("cargo {}", args.join(" "));
     eprintln!("ci: fresh seeds: {command}");
     let output = cargo(root).args(args).arg("--json").stderr(Stdio::inherit()).output().ok();

@@ -4,19 +4,19 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::cargo::{cargo, target};
+use crate::cargo::cargo;
 use crate::tools;
 
 const PICTURE: &str = "docs/report.png";
 /// The README's example, which needs Debian 12's etcd.
 const COMMANDS: [&str; 2] = [
-    "--quiet sim run etcd/watchers --server /usr/bin/etcd --seed 2",
-    "--quiet sim shrink target/reports/etcd-watchers-2-etcd --check watch.resumable",
+    "--quiet sim run etcd/watchers --server /usr/bin/etcd --seed 2 --report-dir target/picture/report",
+    "--quiet sim shrink target/picture/report --check watch.resumable",
 ];
-const PAGE: &str = "target/shrunk/etcd-watchers-2-etcd/index.html";
+const PAGE: &str = "target/picture/report/smallest/index.html";
 
 pub(crate) fn run(root: &Path) -> Result<(), String> {
-    let work = target(root).join("picture");
+    let work = root.join("target/picture");
     let _ = std::fs::remove_dir_all(&work);
     std::fs::create_dir_all(&work).map_err(|cause| cause.to_string())?;
     for command in COMMANDS {

@@ -7,6 +7,7 @@ use std::process::Command;
 use anstream::eprintln;
 
 use crate::cargo::{self, target};
+use crate::findings;
 use crate::tools::{self, succeeds};
 
 pub(crate) const DIRECTORY: &str = "examples/systems";
@@ -61,12 +62,11 @@ pub(crate) fn check(root: &Path) -> bool {
         sweep
     };
     let results = EXAMPLES.map(|(name, setting, check)| {
-        let failed = sweep(name, UNSAFE_SEEDS).args(["--set", setting]).output();
-        let printed = failed.iter().flat_map(|it| [&it.stdout, &it.stderr]);
-        let printed: String = printed.map(|it| String::from_utf8_lossy(it)).collect();
-        let is_caught =
-            failed.is_ok_and(|it| it.status.code() == Some(1)) && printed.contains(check);
+        let failed = sweep(name, UNSAFE_SEEDS).args(["--set", setting, "--json"]).output();
+        let is_caught = failed.as_ref().is_ok_and(|it| findings::is_broken_by(it, check));
         if !is_caught {
+            let printed: String =
+                failed.iter().map(|it| String::from_utf8_lossy(&it.stderr)).collect();
             eprintln!("ci: systems FAILED: {name} with {setting} is not caught:\n{printed}");
         }
         is_caught & succeeds(sweep(name, SAFE_SEEDS).arg("--twice"))

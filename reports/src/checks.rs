@@ -93,6 +93,23 @@ pub fn meaning(name: &str) -> Option<&'static str> {
     other.or_else(|| Some(checks::find(name)?.meaning))
 }
 
+/// Returns the property that a check verifies in any system, in words that are not etcd's.
+pub fn general_meaning(name: &str) -> Option<&'static str> {
+    Some(match name {
+        "linearizability" => {
+            "Each operation takes effect at one instant between its call and its return."
+        }
+        "isolation" => "The transactions have no anomaly that their isolation level forbids.",
+        "consistency" => "The replies obey the rules of the model.",
+        "converge" => "After all faults are healed, every node stays up and serves.",
+        "no_panic" => "No process panics or crashes.",
+        "no_exit" => "A process exits only if a fault explains it.",
+        "no_error" => "A call fails only if a fault explains it.",
+        "no_hang" => "A call hangs only if a fault explains it.",
+        _ => return None,
+    })
+}
+
 /// Returns the kind of violation, such as `split brain`, with which the harness prefixes a check's findings. Returns
 /// `None` for history checks, whose findings the checker labels itself.
 pub fn anomaly(name: &str) -> Option<&'static str> {

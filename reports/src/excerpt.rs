@@ -1,10 +1,11 @@
-//! Selects the lines of the nodes' output that may explain a finding.
+//! Selects the warnings and errors in the nodes' output that may explain a finding.
 //!
 //! Most output is routine. A line stands out if no line of its *shape*, which is its words without the numbers, was
 //! printed by a passing run, or by this run before its first fault.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use mettle_checker::display::cut;
 use mettle_scenarios::time::SECOND;
@@ -12,10 +13,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::verdict::{TimelineEvent, Verdict};
 
-/// The file of a report that has its excerpt.
-pub const FILE: &str = "excerpt.json";
-
-const LINES_MAX: usize = 8;
+/// The files of a report that have the two parts of its excerpt.
+const OUTPUT_FILE: &str = "excerpt.json";
+const DETAILS_FILE: &str = "details.txt";
+const LINES_MAX: usize = 4;
 const LINE_CHARS_MAX: usize = 160;
 /// The words of a line that make its shape. Later ones tend to be data.
 const SHAPE_WORDS_MAX: usize = 10;
@@ -119,15 +120,12 @@ struct Candidate<'a> {
 }
 
 impl Candidate<'_> {
-    /// A complaint counts most, and then an event that several nodes report, such as a change of leader.
-    fn weight(&self, shape: &str) -> usize {
-        let lower = shape.to_lowercase();
+    fn complains(&self, shape: &str) -> bool {
         let is_alarm = |word: &str| ALARMS.iter().any(|alarm| word.starts_with(alarm));
-        let complains = self.first.is_warning || lower.split(' ').any(is_alarm);
-        2 * usize::from(complains) + self.nodes.len().min(3)
+        self.first.is_warning || shape.to_lowercase().split(' ').any(is_alarm)
     }
 
-    fn event(&self) -> TimelineEvent {
+    fn event(&self, verdict: &Verdict) -> TimelineEvent {
         let Line { at_ns, node, text, .. } = &self.first;
         let others: Vec<&str> = self.nodes.iter().copied().filter(|other| other != node).collect();
         let others = match others[..] {
@@ -135,25 +133,26 @@ impl Candidate<'_> {
             [.., _, _, _] => format!(" (and {} others)", others.len()),
             _ => format!(" (and {})", others.join(", ")),
         };
-        let words = format!("{node}{others} prints: {}", cut(text, LINE_CHARS_MAX));
-        TimelineEvent { at_ns: *at_ns, words, record: None }
+        let nodes = verdict.with_names(&format!("{node}{others}"), None);
+        TimelineEvent::new(*at_ns, format!("{nodes}: {}", cut(text, LINE_CHARS_MAX)))
     }
 }
 
-/// Returns the lines of `log` that stand out before the first finding, in the order of their times.
+/// Returns the warnings and errors of `log` that stand out before the leading finding, in the order of their times.
 ///
-/// `first_fault_ns` is when the first fault began, and `usual` has the shapes of a passing run, or none.
+/// `routine_until_ns` is when the start was over, and `usual` has the shapes of a passing run, or none.
 pub fn select(
     log: &str,
     verdict: &Verdict,
-    first_fault_ns: Option<u64>,
+    routine_until_ns: Option<u64>,
     usual: &Shapes,
 ) -> Vec<TimelineEvent> {
-    let Some(finding) = verdict.findings.first() else { return Vec::new() };
-    let times = verdict.course.iter().map(|event| event.at_ns).chain(finding.at_ns);
+    let Some(finding) = verdict.lead() else { return Vec::new() };
+    let story = crate::story::of(verdict, Some(finding));
+    let times = story.iter().map(|event| event.at_ns).chain(finding.at_ns);
     let Some((from_ns, until_ns)) = times.clone().min().zip(times.max()) else { return Vec::new() };
     let from_ns = from_ns.saturating_sub(LEAD_NS);
-    let routine_until_ns = first_fault_ns.unwrap_or(from_ns);
+    let routine_until_ns = routine_until_ns.unwrap_or(from_ns);
     let mut routine = BTreeSet::new();
     let mut candidates = BTreeMap::<String, Candidate<'_>>::new();
     for line in parse(log).filter(|line| line.at_ns <= until_ns && line.node != "-") {
@@ -173,27 +172,38 @@ pub fn select(
     let mut ranked: Vec<_> = candidates
         .iter()
         .filter(|(shape, _)| !routine.contains(*shape) && !usual.0.contains(*shape))
+        .filter(|(shape, candidate)| candidate.complains(shape))
         .collect();
-    ranked.sort_by_cached_key(|(shape, candidate)| {
-        Reverse((candidate.weight(shape), candidate.first.at_ns))
-    });
+    ranked
+        .sort_by_key(|(_, candidate)| Reverse((candidate.first.is_warning, candidate.first.at_ns)));
     let mut events: Vec<_> =
-        ranked.iter().take(LINES_MAX).map(|(_, candidate)| candidate.event()).collect();
+        ranked.iter().take(LINES_MAX).map(|(_, candidate)| candidate.event(verdict)).collect();
     events.sort_by_key(|event| event.at_ns);
     events
 }
 
-/// Returns the excerpt of a report. An older one has none.
-pub fn read(report: &std::path::Path) -> Vec<TimelineEvent> {
-    let text = mettle_scenarios::file::read_text(&report.join(FILE)).unwrap_or_default();
-    serde_json::from_str(&text).unwrap_or_default()
+/// What a verdict quotes of a failed run.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Excerpt {
+    /// The result of [`select`].
+    pub output: Vec<TimelineEvent>,
+    /// Further lines, such as the abridged stacks of a hang.
+    pub details: Vec<String>,
 }
 
-/// Returns the events that led to a finding, with the lines of an excerpt among them.
-pub fn interleave(course: &[TimelineEvent], excerpt: &[TimelineEvent]) -> Vec<TimelineEvent> {
-    let mut events = [course, excerpt].concat();
-    events.sort_by_key(|event| event.at_ns);
-    events
+impl Excerpt {
+    /// Returns the excerpt of a report. An older one has none.
+    pub fn read(report: &Path) -> Excerpt {
+        let text = |name| mettle_scenarios::file::read_text(&report.join(name)).unwrap_or_default();
+        let output = serde_json::from_str(&text(OUTPUT_FILE)).unwrap_or_default();
+        Excerpt { output, details: text(DETAILS_FILE).lines().map(str::to_owned).collect() }
+    }
+
+    /// Writes the excerpt into a report.
+    pub fn write(&self, report: &Path) -> std::io::Result<()> {
+        std::fs::write(report.join(OUTPUT_FILE), serde_json::to_vec_pretty(&self.output)?)?;
+        std::fs::write(report.join(DETAILS_FILE), self.details.join("\n"))
+    }
 }
 
 #[cfg(test)]
@@ -202,13 +212,10 @@ mod tests {
     use crate::verdict::{Finding, Status};
 
     fn excerpt(log: &str, usual: &str) -> Vec<String> {
-        let mut verdict = crate::fixture::passed().verdict;
+        let mut verdict = crate::fixture::passed();
         verdict.findings = vec![Finding {
-            verdict: Status::Broken,
-            checker: "linearizability".to_owned(),
-            reason: "a write is lost".to_owned(),
             at_ns: Some(9 * SECOND),
-            records: Vec::new(),
+            ..Finding::new(Status::Broken, "linearizability", "lost".to_owned())
         }];
         verdict.course =
             vec![TimelineEvent { at_ns: 5 * SECOND, words: "partition".to_owned(), record: None }];
@@ -217,16 +224,17 @@ mod tests {
     }
 
     #[test]
-    fn only_lines_that_are_new_since_the_first_fault_stand_out() {
-        let log = "  1.000000 m1  log   INFO  output 4:M 01 Jan 2024 00:00:01.000 * saved 3 keys\n\
-                   \x20 6.000000 m2  log   INFO  output 4:M 01 Jan 2024 00:00:06.000 * saved 80 keys\n\
-                   \x20 7.000000 m2  log   INFO  output 5:X 01 Jan 2024 00:00:07.000 # +switch-master 10.0.0.3\n\
-                   \x20 7.100000 m3  log   INFO  output 5:X 01 Jan 2024 00:00:07.100 # +switch-master 10.0.0.3\n\
-                   \x20 8.000000 m1  log   INFO  output compacting\n\
-                   \x20 9.500000 m1  log   INFO  output too late\n";
-        let switch = "m2 (and m3) prints: # +switch-master 10.0.0.3";
-        assert_eq!(excerpt(log, ""), [switch, "m1 prints: compacting"]);
-        assert_eq!(excerpt(log, " 30.000000 m3  log   INFO  output compacting\n"), [switch]);
+    fn only_complaints_that_are_new_since_the_first_fault_stand_out() {
+        let log = "  1.000000 m1  log   INFO  output 4:M 01 Jan 2024 00:00:01.000 * cannot save 3 keys\n\
+                   \x20 6.000000 m2  log   INFO  output 4:M 01 Jan 2024 00:00:06.000 * cannot save 80 keys\n\
+                   \x20 7.000000 m2  log   INFO  output 5:X 01 Jan 2024 00:00:07.000 # failover to 10.0.0.3\n\
+                   \x20 7.100000 m3  log   INFO  output 5:X 01 Jan 2024 00:00:07.100 # failover to 10.0.0.3\n\
+                   \x20 8.000000 m1  log   WARN  output compacting\n\
+                   \x20 8.500000 m1  log   INFO  output ready to accept connections\n\
+                   \x20 9.500000 m1  log   WARN  output too late\n";
+        let switch = "m2 (and m3): # failover to 10.0.0.3";
+        assert_eq!(excerpt(log, ""), [switch, "m1: compacting"]);
+        assert_eq!(excerpt(log, " 30.000000 m3  log   WARN  output compacting\n"), [switch]);
     }
 
     #[test]

@@ -13,7 +13,9 @@ use mettle_scenarios::settings::{
 };
 
 use crate::commands::Commands;
-use crate::summary::RunSummary;
+use crate::story;
+use crate::timeline::Timeline;
+use crate::verdict::Claim;
 use crate::verdict::{FaultCount, Finding, Operations, Status, VERSION, Verdict};
 
 const MILLISECOND: u64 = 1_000_000;
@@ -58,7 +60,7 @@ pub(crate) fn history() -> History {
     History { origin: Origin::default(), records }
 }
 
-pub(crate) fn passed() -> RunSummary {
+pub(crate) fn passed() -> Verdict {
     let fault = |name: &str, armed, fired, effect| FaultCount {
         name: name.to_owned(),
         armed,
@@ -66,7 +68,7 @@ pub(crate) fn passed() -> RunSummary {
         effect,
         skipped: 0,
     };
-    let verdict = Verdict {
+    Verdict {
         version: VERSION,
         scenario: "faults/leader-partition".to_owned(),
         seed: 7,
@@ -92,50 +94,36 @@ pub(crate) fn passed() -> RunSummary {
         check: None,
         directed_tests: Vec::new(),
         exempt_permille: None,
-    };
-    RunSummary {
-        commands: commands(&verdict),
-        verdict,
-        wall_seconds: 0.613,
-        cpu_seconds: 0.551,
-        peak_mb: 31.4,
-        report: Some("target/reports/faults-leader-partition-7".to_owned()),
+        other_courses: BTreeMap::new(),
+        claims: Claim::of(1204, "operation", "linearizable").into_iter().collect(),
+        nodes: ["m1", "m2", "m3"].map(str::to_owned).into(),
     }
 }
 
-pub(crate) fn broken() -> RunSummary {
-    let mut summary = passed();
-    let verdict = &mut summary.verdict;
-    verdict.plants = vec!["C3".to_owned(), "R2@m1".to_owned()];
-    verdict.verdict = Status::Broken;
+pub(crate) fn broken() -> Verdict {
+    let mut verdict = Verdict { plants: vec!["C3".to_owned(), "R2@m1".to_owned()], ..passed() };
+    let reason = "stale read: get /a began 5 ms after put /a=v2 was acknowledged at revision 3, and was answered from revision 2";
     verdict.findings = vec![
         Finding {
-            verdict: Status::Broken,
-            checker: "linearizable".to_owned(),
-            reason: "get /a began 5 ms after put /a=v2 was acknowledged at revision 3, and was \
-                     answered from revision 2"
-                .to_owned(),
-            at_ns: None,
             records: vec![3, 2],
+            ..Finding::new(Status::Broken, "linearizability", reason.to_owned())
+                .with_stated_anomaly()
         },
-        Finding {
-            verdict: Status::NoConvergence,
-            checker: "converge".to_owned(),
-            reason: "m2 never answered\nits log refused".to_owned(),
-            at_ns: None,
-            records: vec![],
-        },
+        Finding::new(
+            Status::NoConvergence,
+            "converge",
+            "m2 never answered\nits log refused".to_owned(),
+        ),
     ];
-    verdict.checker = Some("linearizable".to_owned());
-    verdict.reason = Some(verdict.findings[0].reason.clone());
-    summary.commands = commands(&summary.verdict);
-    summary
+    verdict.conclude();
+    verdict.tell(|finding| {
+        story::course(finding, &Timeline::default(), &story::operations(&history().records, 0))
+    });
+    verdict
 }
 
-fn commands(verdict: &Verdict) -> Commands {
-    let report = |word: &str| format!("cargo sim {word} target/reports/faults-leader-partition-7");
-    let [shrink, why, replay] = ["shrink", "why", "replay"].map(report);
-    Commands { again: verdict.repro(), shrink, why, replay }
+pub(crate) fn commands() -> Commands {
+    Commands::of("mettle", "target/simulations/x/seed-7".as_ref())
 }
 
 pub(crate) fn plan() -> Plan {
@@ -165,11 +153,9 @@ pub(crate) fn plan() -> Plan {
 }
 
 pub(crate) fn not_checked() -> Finding {
-    Finding {
-        verdict: Status::Pass,
-        checker: crate::verdict::NOT_CHECKED.to_owned(),
-        reason: "12.0 s to 14.5 s: two epochs".to_owned(),
-        at_ns: None,
-        records: vec![],
-    }
+    Finding::new(
+        Status::Unknown,
+        crate::verdict::NOT_CHECKED,
+        "12.0 s to 14.5 s: two epochs".to_owned(),
+    )
 }

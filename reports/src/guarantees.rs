@@ -5,10 +5,7 @@ use std::cmp::Reverse;
 use mettle_scenarios::checks;
 use serde::Serialize;
 
-use crate::verdict::Verdict;
-
-/// The name prefix of the checks that run during a simulation. The rest of such a name describes the check.
-const OBSERVED: &str = "observe.";
+use crate::verdict::{OBSERVED, Verdict};
 
 /// One check's results in a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -41,11 +38,6 @@ pub fn examined(verdict: &Verdict) -> Vec<CheckResult<'_>> {
     all
 }
 
-/// Returns whether `checker` names a run-time check, which sees the members' internal state.
-pub(crate) fn is_observed(checker: &str) -> bool {
-    checker.starts_with(OBSERVED)
-}
-
 fn question(name: &str) -> String {
     let own = || name.strip_prefix(OBSERVED).unwrap_or(name).replace('_', " ");
     crate::checks::meaning(name).map_or_else(own, str::to_owned)
@@ -58,7 +50,7 @@ mod tests {
 
     #[test]
     fn failed_checks_come_first_and_checks_without_cases_are_omitted() {
-        let mut verdict = fixture::broken().verdict;
+        let mut verdict = fixture::broken();
         verdict.findings[0].checker = "lease".to_owned();
         let names = ["observe.one_leader_per_term", "service.latency", "lease", "header"];
         verdict.examined =

@@ -3,33 +3,35 @@
 //! | module | output | used by |
 //! |---|---|---|
 //! | [`verdict`] | `verdict.json`, byte-identical for the same build and seed | `replay`, `sweep` |
-//! | [`guarantees`] | the checks that ran, with their case counts | the terminal and HTML reports |
-//! | [`summary`] | the one-line JSON object of `run --json` | scripts |
-//! | [`text`] | the terminal report | `run` |
+//! | [`story`], [`excerpt`] | the events and the output that explain a finding | both harnesses |
+//! | [`view`] | the verdict as a reader sees it | every command, and the page |
+//! | [`guarantees`] | the checks that ran, with their case counts | the view, and the page |
+//! | [`summary`] | the further fields of `run --json` | scripts |
 //! | [`sweep`] | failure groups, the coverage matrix and their page | `sweep`, the nightly run |
 //! | [`program`] | `program.json`, the test that made a report | `cargo mettle`, `cargo sim` |
 //! | [`html`] | `index.html`, a self-contained page | a browser |
 //!
 //! This crate does not depend on the simulator: all input arrives as plain values.
 
-mod checked;
 pub mod checks;
 pub mod commands;
 #[doc(hidden)]
 pub mod excerpt;
-#[doc(hidden)]
-pub mod fatal_message;
+
 #[cfg(test)]
 mod fixture;
 pub mod guarantees;
 pub mod html;
+mod names;
 pub mod program;
+pub mod story;
 pub mod summary;
 pub mod sweep;
-pub mod text;
+
 pub mod timeline;
 mod untested;
 pub mod verdict;
+pub mod view;
 
 /// Percent-encodes a path, so that a link cannot read it as a scheme or a fragment.
 pub fn url_path(path: &std::path::Path) -> String {

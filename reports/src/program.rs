@@ -22,6 +22,9 @@ const SEPARATOR: u8 = 0x1f;
 /// The environment variable that carries the directory in which the user typed a command.
 pub const CALLER_DIRECTORY: &str = "METTLE_CALLER_DIRECTORY";
 
+/// The environment variable that carries the name of that command, such as `mettle`.
+pub const CALLER_COMMAND: &str = "METTLE_CALLER_COMMAND";
+
 /// One test of a test program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -107,7 +110,7 @@ pub fn resolve(path: &Path) -> PathBuf {
 
 /// If an argument after the first is a directory with a `program.json`, replaces this process with that program, which
 /// carries out the command. Returns the error if that fails.
-pub fn delegate(arguments: &[OsString]) -> Option<String> {
+pub fn delegate(tool: &str, arguments: &[OsString]) -> Option<String> {
     let is_report = |argument: &OsString| Path::new(argument).join(FILE).is_file();
     let at = 1 + arguments.get(1..)?.iter().position(is_report)?;
     let run = || -> io::Result<std::convert::Infallible> {
@@ -123,7 +126,11 @@ pub fn delegate(arguments: &[OsString]) -> Option<String> {
         // The test has its own working directory.
         let mut arguments = arguments.to_vec();
         arguments[at] = report.into();
-        Err(program.command(&arguments).env(CALLER_DIRECTORY, std::env::current_dir()?).exec())
+        Err(program
+            .command(&arguments)
+            .env(CALLER_COMMAND, tool)
+            .env(CALLER_DIRECTORY, std::env::current_dir()?)
+            .exec())
     };
     let Err(error) = run();
     Some(format!("{}: {error}", Path::new(&arguments[at]).join(FILE).display()))

@@ -11,6 +11,9 @@ pub struct Timeline {
     /// When each fault was active. Not serialized, because `html::data` adds the faults to the page in more detail.
     #[serde(skip)]
     pub faults: Vec<FaultSpan>,
+    /// Whether the terms of its leaders only count them, because the system has none.
+    #[serde(skip)]
+    pub lacks_terms: bool,
     /// Each time a member became leader, in order.
     pub leaders: Vec<Leadership>,
     /// Every change of a member's role, term or leader, in order. Empty if the run writes no report.
@@ -30,9 +33,9 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// Returns when the first fault began (ns).
-    pub fn first_fault_ns(&self) -> Option<u64> {
-        self.faults_without_switches().map(|span| span.start_ns).min()
+    /// Returns when the routine of a start was over (ns): at the first fault, but not before the first success.
+    pub fn routine_until_ns(&self, first_success_ns: Option<u64>) -> Option<u64> {
+        self.faults_without_switches().map(|span| span.start_ns).min().max(first_success_ns)
     }
 
     /// Returns the faults and directed tests, without the harness's own switches.

@@ -1,17 +1,22 @@
 //! The verdict of one run, as stored in `verdict.json`.
 //!
-//! The same build and seed give a byte-identical file, so it contains no wall-clock times and no paths. Those are in
-//! [`RunSummary`](crate::summary::RunSummary).
+//! The same build and seed give a byte-identical file, so it contains no wall-clock times and no paths.
 
 mod bucket;
 
 use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
 
+use mettle_checker::CHECKERS;
 use mettle_checker::build::Build;
+use mettle_checker::display::count;
+use mettle_scenarios::checks;
 use serde::{Deserialize, Serialize};
 
 pub use bucket::Bucket;
-pub(crate) use bucket::{QUOTING, quoted_exit};
+pub(crate) use bucket::{QUOTING, masked};
+pub use mettle_page::verdict::{Finding, Status, TimelineEvent};
 
 /// The version of the `verdict.json` format.
 pub const VERSION: u32 = 1;
@@ -37,40 +42,12 @@ pub const LEADER_CHANGES: &str = "leader changes";
 /// The [feature](Verdict::features) of a cluster with one member.
 pub(crate) const SINGLE_MEMBER: &str = "single_member";
 
-/// The overall result of a run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Status {
-    /// Every check passed, and the run did enough work for that to be meaningful.
-    Pass,
-    /// A check found a violation.
-    Broken,
-    /// The cluster did not recover in time after all faults were healed.
-    NoConvergence,
-    /// Inconclusive: the run did too little work, or the checker exhausted its search budget.
-    Unknown,
-}
+/// The name prefix of the checks that run during a simulation. The rest of such a name describes the check.
+pub(crate) const OBSERVED: &str = "observe.";
 
-impl Status {
-    /// Returns the name used in JSON.
-    pub fn name(self) -> &'static str {
-        match self {
-            Status::Pass => "pass",
-            Status::Broken => "broken",
-            Status::NoConvergence => "no_convergence",
-            Status::Unknown => "unknown",
-        }
-    }
-
-    /// Returns the simulator's exit code for this result.
-    pub fn exit_code(self) -> u8 {
-        match self {
-            Status::Pass => 0,
-            Status::Broken => 1,
-            Status::NoConvergence => 2,
-            Status::Unknown => 3,
-        }
-    }
+/// Returns whether `checker` names a run-time check, which sees the members' internal state.
+pub(crate) fn is_observed(checker: &str) -> bool {
+    checker.starts_with(OBSERVED)
 }
 
 /// The result of a run, with its findings and statistics.
@@ -95,9 +72,18 @@ pub struct Verdict {
     pub reason: Option<String>,
     /// All findings. The first is the primary finding, which determines the result.
     pub findings: Vec<Finding>,
-    /// The events that led to the primary finding, in time order.
+    /// The events that led to the primary finding, in time order. A pass has its faults and leaders, if they are few.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub course: Vec<TimelineEvent>,
+    /// The same for the first finding of each other check, by its long name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub other_courses: BTreeMap<String, Vec<TimelineEvent>>,
+    /// What the checks establish if they pass.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub claims: Vec<Claim>,
+    /// The name of each node with which the run began, from `m1` on. Absent in older reports.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes: Vec<String>,
     /// Length of the run in simulated seconds.
     pub sim_seconds: f64,
     /// Client operations by outcome.
@@ -141,31 +127,31 @@ pub struct Verdict {
     pub exempt_permille: Option<u32>,
 }
 
-/// One event in the timeline that leads to a finding.
+/// What a pass establishes, such as that 813 operations are linearizable.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TimelineEvent {
-    /// Time of the event (ns).
-    pub at_ns: u64,
-    /// A one-line description of the event.
-    pub words: String,
-    /// The id of the history record, if the event is a client operation.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub record: Option<u64>,
+pub struct Claim {
+    /// The number of cases.
+    pub count: u64,
+    /// What a case is, in the singular.
+    pub noun: String,
+    /// What each case is known to be.
+    pub property: String,
 }
 
-/// A violation or an inconclusive result, reported by one check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
-    /// The result that this finding implies for the run.
-    pub verdict: Status,
-    /// The long name of the check that reported it.
-    pub checker: String,
-    /// The message that describes the finding.
-    pub reason: String,
-    /// The simulated time of the finding (ns), if it has one.
-    pub at_ns: Option<u64>,
-    /// The ids of the history records that are its evidence.
-    pub records: Vec<u64>,
+impl Claim {
+    /// Returns the claim, unless it has no case.
+    pub fn of(count: u64, noun: &str, property: &str) -> Option<Claim> {
+        (count > 0).then(|| Claim { count, noun: noun.to_owned(), property: property.to_owned() })
+    }
+
+    /// Formats claims as one sentence.
+    pub fn sentence(claims: &[Claim]) -> String {
+        let clause = |it: &Claim| {
+            let verb = if it.count == 1 { "is" } else { "are" };
+            format!("{} {verb} {}", count(it.count as usize, &it.noun), it.property)
+        };
+        claims.iter().map(clause).collect::<Vec<_>>().join("; ")
+    }
 }
 
 /// Client operations by outcome.
@@ -209,6 +195,62 @@ fn is_zero(count: &u64) -> bool {
 }
 
 impl Verdict {
+    /// Reads the verdict of a report, of any release.
+    pub fn read(report: &Path) -> io::Result<Verdict> {
+        let text = mettle_scenarios::file::read_text(&report.join("verdict.json"))?;
+        let mut verdict: Verdict = serde_json::from_str(&text)?;
+        // Only the older reports lack the nodes, and their findings have no fields.
+        if verdict.nodes.is_empty() {
+            verdict.findings =
+                verdict.findings.into_iter().map(Finding::with_stated_anomaly).collect();
+        }
+        Ok(verdict)
+    }
+
+    /// Derives the result from the findings, the first of which is the primary one.
+    pub fn conclude(&mut self) {
+        let first = self.findings.first();
+        self.verdict = first.map_or(Status::Pass, |it| it.verdict);
+        self.checker = first.map(|it| it.checker.clone());
+        self.check = first.map(|it| checks::id(&it.checker).to_owned());
+        self.reason = first.map(|it| it.reason.clone());
+    }
+
+    /// Sets the events that led to the first finding of each check, or those of a pass.
+    pub fn tell(&mut self, course: impl Fn(Option<&Finding>) -> Vec<TimelineEvent>) {
+        self.course = course(self.findings.first());
+        self.other_courses.clear();
+        for finding in self.findings.iter().filter(|it| Some(&it.checker) != self.checker.as_ref())
+        {
+            self.other_courses
+                .entry(finding.checker.clone())
+                .or_insert_with(|| course(Some(finding)));
+        }
+    }
+
+    /// Returns the finding that a reader should see first, and that `shrink` and `why` follow: what a client saw, even
+    /// if a violation inside the members came before it.
+    pub fn lead(&self) -> Option<&Finding> {
+        let first = self.findings.first()?;
+        let is_seen =
+            |it: &&Finding| it.verdict == Status::Broken && CHECKERS.contains(&&*it.checker);
+        let seen = self.findings.iter().find(is_seen);
+        Some(seen.filter(|_| is_observed(&first.checker)).unwrap_or(first))
+    }
+
+    /// Returns the first finding of a check, or the [lead](Verdict::lead).
+    pub fn finding(&self, check: Option<&str>) -> Option<&Finding> {
+        check.map_or_else(
+            || self.lead(),
+            |check| self.findings.iter().find(|it| it.checker == check),
+        )
+    }
+
+    /// Returns whether the system serves etcd's API, so that etcd's words describe it.
+    pub fn is_of_etcd(&self) -> bool {
+        self.checked_operations().is_some()
+    }
+
     /// Returns a description of each part of the run that was not checked.
     pub fn not_checked(&self) -> impl Iterator<Item = &str> {
         self.notes.iter().filter(|note| note.checker == NOT_CHECKED).map(|note| &*note.reason)

@@ -109,7 +109,7 @@ impl<'a> Catalog<'a> {
         probes: &[&str],
         guarantees: &[&str],
     ) -> Result<Scenario, LoadError> {
-        self.load_with(path, probes, guarantees, |_| Ok(()))
+        self.load_with(path, probes, guarantees, |_| Ok(()), &[])
     }
 
     /// Like [`Catalog::load`], but also rejects each scripted request that fails `check_script`, with its line.
@@ -119,15 +119,13 @@ impl<'a> Catalog<'a> {
         probes: &[&str],
         guarantees: &[&str],
         check_script: CheckScript,
+        only_faults: &[&str],
     ) -> Result<Scenario, LoadError> {
-        read(
-            (&self.layers(path)?, &[]),
-            probes,
-            MEMBERS_MAX,
-            &name_of(path),
-            Some(guarantees),
-            check_script,
-        )
+        let mut layers = self.layers(path)?;
+        if !only_faults.is_empty() {
+            layers.add_overrides("--faults", &format!("[swarm]\nonly = {only_faults:?}\n"));
+        }
+        read((&layers, &[]), probes, MEMBERS_MAX, &name_of(path), Some(guarantees), check_script)
     }
 
     /// Like [`Catalog::read`], but a valid scenario is followed by the text of the files that it extends.

@@ -35,6 +35,8 @@ pub const VERSION: u32 = 1;
 
 /// The key under which a saved plan of the `mettle` crate has the options of its test.
 const TEST_OPTIONS: &str = "test_options";
+/// The key under which a saved plan says how many of its seeds fail.
+pub const FAILURE_RATE: &str = "failure_rate";
 
 /// The complete input of one run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -179,6 +181,7 @@ impl Plan {
             VERSION | SAVED_VERSION => {
                 let mut fields: Value = serde_json::from_str(text).map_err(malformed)?;
                 remove(Some(&mut fields), "build");
+                remove(Some(&mut fields), FAILURE_RATE);
                 remove(Some(&mut fields).filter(|_| allows_test_options), TEST_OPTIONS);
                 for key in retired {
                     remove(fields.get_mut("limits"), key);

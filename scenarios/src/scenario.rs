@@ -27,6 +27,7 @@ use crate::time::Draw;
 #[cfg(test)]
 pub(crate) use schema::keys;
 pub use schema::schema;
+pub(crate) use schema::{of_scenario, printed};
 
 /// The number of seeds that a scenario lists for `cargo ci all scenarios`.
 pub const FIXED_SEEDS: usize = 3;

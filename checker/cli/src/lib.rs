@@ -12,5 +12,6 @@ pub mod log;
 pub mod page;
 mod page_budget;
 pub mod rows;
+pub mod view;
 
 pub use judge::{check, judge};

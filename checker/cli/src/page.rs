@@ -8,29 +8,24 @@ use mettle_checker::build::Build;
 use mettle_checker::changes::{Changes, changes};
 use mettle_checker::display::row::{Row, each_of};
 use mettle_checker::history::History;
-use mettle_checker::{Examination, Figures, Report, Skipped, Verdict};
+use mettle_checker::{Examination, Figures, Report, Verdict};
 use mettle_page::scene::{Scene, Stage};
-use mettle_page::{Fault, Finding, Meanwhile, Page};
+use mettle_page::verdict::{Status, VerdictView};
+use mettle_page::{Fault, Meanwhile, Page};
 
-/// Like [`of_recording`], and also shows what was not checked.
+/// Renders the page of a history. The error is the memory that it needs, in bytes.
 pub fn of_examination(
     file: &str,
     command: &str,
     recording: &Recording,
     examination: &Examination,
+    view: VerdictView,
     memory_bytes: u64,
 ) -> Result<String, u64> {
-    let Examination { report, skipped, .. } = examination;
+    let Examination { report, .. } = examination;
     let count = recording.len();
-    let subject = Subject {
-        file,
-        command,
-        history: None,
-        nemesis: &[],
-        times: None,
-        skipped,
-        workload: None,
-    };
+    let subject =
+        Subject { file, command, history: None, nemesis: &[], times: None, workload: None };
     let (subject, rows) = match recording {
         Recording::Etcd { history, .. } => {
             let rows = each_of(history, &report.placed);
@@ -54,26 +49,19 @@ pub fn of_examination(
             (subject, rows_within(rows, count, held_by_log(log.rows()), memory_bytes)?)
         }
     };
-    Ok(made(&subject, report, rows))
+    Ok(made(&subject, report, rows, view))
 }
 
-/// Like [`of_recording`], but for an [`Input`].
+/// Like [`of_examination`], but for an [`Input`].
 pub fn page(file: &str, input: &Input, report: &Report, memory_bytes: u64) -> Result<String, u64> {
     let rows = rows_within(each(input, &report.placed), input.len(), held(input), memory_bytes)?;
     let history = if let Input::KeySpace(history) = input { Some(history) } else { None };
     let command = &format!("mettle-check {file}");
     Ok(made(
-        &Subject {
-            file,
-            command,
-            history,
-            nemesis: &[],
-            times: None,
-            skipped: &Skipped::default(),
-            workload: None,
-        },
+        &Subject { file, command, history, nemesis: &[], times: None, workload: None },
         report,
         rows,
+        crate::view::of_report(file, report),
     ))
 }
 
@@ -87,7 +75,7 @@ struct Subject<'a> {
     nemesis: &'a [Nemesis],
     /// The time of each position in a Jepsen-style log, if it has times (ns).
     times: Option<&'a [u64]>,
-    skipped: &'a Skipped,
+
     workload: Option<&'a mettle_workloads::Verdict>,
 }
 
@@ -98,25 +86,17 @@ impl Subject<'_> {
     }
 }
 
-fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
-    let Subject { file, command, history, nemesis, times, skipped, workload } = *subject;
-    let (word, checker, reason, evidence, revision) = parts(&report.verdict);
+fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>, view: VerdictView) -> String {
+    let Subject { file, command, history, nemesis, times, workload } = *subject;
+    let evidence = &view.findings.first().map(|first| first.records.clone()).unwrap_or_default();
+    let revision =
+        if let Verdict::Broken(violation) = &report.verdict { violation.revision } else { None };
     let counted = history.is_none() && times.is_none();
     let starts = nemesis.iter().map(|it| subject.time(it.start));
     let base = rows.iter().map(|row| row.call).chain(starts).min().unwrap_or(0);
-    let broken = matches!(report.verdict, Verdict::Broken(_));
+    let broken = view.status == Status::Broken;
     let violation = if broken { when(&rows, evidence, base) } else { None };
     let changes = history.map_or_else(Changes::default, |history| changes(history, &report.placed));
-    let mut findings: Vec<Finding<'_>> = Vec::new();
-    if let Some(checker) = checker {
-        findings.push(Finding { verdict: word, checker, reason, at_ns: None, records: evidence });
-    }
-    for check in report.checks.iter().filter(|check| check.verdict != report.verdict) {
-        let (verdict, checker, reason, records, _) = parts(&check.verdict);
-        if let Some(checker) = checker {
-            findings.push(Finding { verdict, checker, reason, at_ns: None, records });
-        }
-    }
     let figures = &report.figures;
     let mut numbers = numbers(figures);
     let end = nemesis.iter().map(|it| subject.time(it.end.unwrap_or(it.start))).max().unwrap_or(0);
@@ -131,13 +111,15 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
         let small = format!(" of {all}, covering {}", part(from, to, counted));
         numbers.push(("records shown".to_owned(), scene.drawn().to_string(), small));
     }
+    numbers.push((
+        "checked by".to_owned(),
+        "mettle-check".to_owned(),
+        format!(" {}", Build::current().long()),
+    ));
     let title = file.rsplit('/').next().unwrap_or(file);
-    let not_checked = workload.into_iter().flat_map(mettle_workloads::Verdict::not_checked_lines);
     let page = Page {
         title: title.to_owned(),
-        subtitle: format!("{file} · checked by mettle-check {}", Build::current().long()),
-        verdict: word,
-        checker,
+        view,
         repro: command.to_owned(),
         faults: (1..)
             .zip(nemesis)
@@ -145,15 +127,11 @@ fn made(subject: &Subject<'_>, report: &Report, rows: Vec<Row>) -> String {
             .collect(),
         figures: numbers,
         operations: [figures.ok, figures.fail, figures.unknown],
-        findings,
         violation,
         revision,
         scene,
         run: serde_json::json!({
-            "not_checked": skipped.lines().chain(not_checked).collect::<Vec<_>>(),
             "cycle": workload.map(mettle_workloads::Verdict::cycle),
-            "allowed": workload.map(|verdict| verdict.tolerated.to_string()),
-            "excused": mettle_excuses::listed(skipped.excuses()),
             "is_jepsen": history.is_none(),
         }),
     };
@@ -184,19 +162,6 @@ fn part(from: u64, to: u64, counted: bool) -> String {
         format!("events {from} to {to}")
     } else {
         format!("{} to {}", mettle_checker::display::time(from), mettle_checker::display::time(to))
-    }
-}
-
-/// Splits a verdict into its name, checker, reason, evidence and revision.
-fn parts(verdict: &Verdict) -> (&'static str, Option<&'static str>, &str, &[u64], Option<i64>) {
-    match verdict {
-        Verdict::Legal => ("legal", None, "", &[], None),
-        Verdict::Broken(found) => {
-            ("broken", Some(found.checker), &found.reason, &found.evidence, found.revision)
-        }
-        Verdict::Unknown(doubt) => {
-            ("unknown", Some(doubt.checker), &doubt.reason, &doubt.evidence, None)
-        }
     }
 }
 

@@ -18,8 +18,10 @@ const SHARED: [(&str, OutputKind); 2] =
 /// Only the simulator of etcd's API writes these. A report of another system has [`OPTIONS`].
 const OF_SIMULATOR: [&str; 3] = ["known.toml", "scenario.toml", "test.rs"];
 const OPTIONS: &str = "options.json";
-const OTHERS: [&str; 19] = [
+const OTHERS: [&str; 21] = [
     "core",
+    "details.txt",
+    "failure-rate.json",
     "error.txt",
     "excerpt.json",
     "executables.json",

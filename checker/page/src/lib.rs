@@ -1,7 +1,9 @@
-//! Displays a history as an interactive HTML timeline or as a terminal table.
+//! Renders verdicts and histories: as text, as JSON, as JUnit XML and as an interactive HTML timeline.
 //!
 //! | module | provides |
 //! |---|---|
+//! | [`verdict`], [`text`] | the verdict as a reader sees it, and its text |
+//! | [`junit`] | JUnit XML |
 //! | [`lanes`] | the assignment of processes to timeline lanes, one per client |
 //! | [`scene`] | the timeline's data, compact enough for 100,000 operations |
 //! | [`table`] | a short table for the terminal |
@@ -14,5 +16,7 @@ pub mod lanes;
 mod page;
 pub mod scene;
 pub mod table;
+pub mod text;
+pub mod verdict;
 
-pub use page::{Fault, Finding, Meanwhile, Page, filled};
+pub use page::{Fault, Meanwhile, Page, filled};

@@ -145,7 +145,7 @@ impl Bank {
         let (id, read, (kind, words)) = wrong.next()?;
         let (shown, count, reads) = (self.shown(read), 1 + wrong.count(), self.reads.len());
         let reason = format!("{kind}: #{id} read {shown}{words}; wrong reads: {count} of {reads}");
-        Some(Violation::new(reason, vec![id]))
+        Some(Violation::new("wrong balance", reason, vec![id]))
     }
 
     fn unexplained_read(&self, book: &Book, gap: &Gap) -> Violation {
@@ -172,7 +172,11 @@ impl Bank {
         );
         let transfers = book.between(gap.from, gap.to).map(|transfer| transfer.span.id);
         let reads = [Some(id), first, later].into_iter().flatten();
-        Violation::new(reason, reads.chain(transfers.take(CITED_TRANSFERS)).collect())
+        Violation::new(
+            "wrong balance",
+            reason,
+            reads.chain(transfers.take(CITED_TRANSFERS)).collect(),
+        )
     }
 
     fn follow_transfers(&self, expected: &Expected, verdict: &mut Verdict) {

@@ -205,6 +205,7 @@ impl Counter {
         );
         let latest = acknowledged.before(read.call).last().map(|entry| entry.2);
         Violation::new(
+            "wrong count",
             reason,
             [Some(read.id), base.map(|it| it.0.id), latest].into_iter().flatten().collect(),
         )
@@ -225,7 +226,7 @@ impl Counter {
                 value - most
             );
             let latest = acknowledged.before(read.call).last().map(|entry| entry.2);
-            Some(Violation::new(reason, [read.id].into_iter().chain(latest).collect()))
+            Some(Violation::new("wrong count", reason, [read.id].into_iter().chain(latest).collect()))
         })
     }
 
@@ -251,7 +252,7 @@ impl Counter {
                  {before}",
                 second.span.id
             );
-            Violation::new(reason, [second.span.id].into_iter().chain(earlier).collect())
+            Violation::new("wrong count", reason, [second.span.id].into_iter().chain(earlier).collect())
         });
     }
 }

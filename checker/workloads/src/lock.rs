@@ -134,7 +134,7 @@ impl Lock {
                          for the lock{age}, got the token {} and not released it, and no fault explains that",
                         next.token, hold.token
                     );
-                    violation = Some(Violation::new(reason, vec![id, other]));
+                    violation = Some(Violation::new("wrong lock grant", reason, vec![id, other]));
                 }
             }
             first_higher = first_higher.into_iter().chain([hold]).min_by_key(|it| it.grant.end);
@@ -186,6 +186,7 @@ impl Lock {
                         attempt.id, release.id, hold.token
                     );
                     return Some(Violation::new(
+                        "wrong lock grant",
                         reason,
                         vec![attempt.id, release.id, hold.grant.id],
                     ));

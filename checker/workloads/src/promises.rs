@@ -21,6 +21,28 @@ pub struct Promises {
 }
 
 impl Promises {
+    /// Completes "the operations are …" for a history of a model that has passed.
+    pub fn claim(&self, model: Model) -> String {
+        let rule = match model {
+            Model::ListAppend | Model::RwRegister => {
+                return self.isolation.unwrap_or_default().to_string();
+            }
+            Model::Set => "a set: no element was lost or invented",
+            Model::Log => "a log: no entry was lost, repeated or reordered",
+            Model::Map => "a map: no write was lost or invented",
+            Model::Counter => "a counter: each read was within its bounds",
+            Model::Bank => "a bank: each read had balances that the transfers explain",
+            Model::Queue => "a queue: no element was lost or invented",
+            Model::Lock => "a lock: each holder got a higher fencing token",
+            Model::Kafka => "logs with offsets: no record was lost, repeated or skipped",
+        };
+        let is_weak = self.stale_reads_ns.or(self.lost_writes_ns).is_some();
+        format!(
+            "right for {rule}{}",
+            if is_weak { ", beyond what its weaker promises allow" } else { "" }
+        )
+    }
+
     /// Returns whether reads may be stale, or writes lost.
     pub fn are_weak(&self) -> bool {
         self.stale_reads_ns.or(self.lost_writes_ns).is_some()

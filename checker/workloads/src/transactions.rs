@@ -80,7 +80,11 @@ impl Check for Transactions {
         let report = checker::check(&self.0, &options);
         let violation = report.explanation().map(|reason| Violation {
             cycle: report.anomalies[0].cycle.clone(),
-            ..Violation::new(reason, report.anomalies[0].transactions.clone())
+            ..Violation::new(
+                &report.anomalies[0].name,
+                reason,
+                report.anomalies[0].transactions.clone(),
+            )
         });
         let doubt = (!report.is_decided).then_some(
             "the search for a G-single cycle ran out of steps; the history violates snapshot-isolation",

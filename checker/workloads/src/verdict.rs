@@ -1,5 +1,6 @@
 //! The result of a check.
 
+use mettle_checker::anomaly;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -30,6 +31,8 @@ pub struct Verdict {
 /// A broken promise.
 #[derive(Clone, Debug)]
 pub struct Violation {
+    /// The kind of violation, such as `lost write` or `G1c`.
+    pub anomaly: String,
     /// The explanation. It has a further line for each edge of a cycle.
     pub reason: String,
     /// The ids of the operations that show it.
@@ -115,6 +118,17 @@ pub(crate) enum Flaw {
 }
 
 impl Flaw {
+    fn anomaly(self) -> &'static str {
+        match self {
+            Flaw::NeverWritten => anomaly::GARBAGE_READ,
+            Flaw::Lost => anomaly::LOST_WRITE,
+            Flaw::Duplicated => "duplicate value",
+            Flaw::Reordered => anomaly::REORDERED_WRITES,
+            Flaw::Stale => anomaly::STALE_READ,
+            Flaw::Skipped => "skipped record",
+        }
+    }
+
     /// Returns the start of a message, and the label of a list.
     fn words(self) -> (&'static str, &'static str) {
         match self {
@@ -153,12 +167,18 @@ impl Flaws {
         let values: String = lists.collect();
         let (flaw, ((sentence, evidence), _)) = self.0.into_iter().next()?;
         let reason = format!("{}: {sentence}{values}", flaw.words().0);
-        Some(Violation { values, ..Violation::new(reason, evidence) })
+        Some(Violation { values, ..Violation::new(flaw.anomaly(), reason, evidence) })
     }
 }
 
 impl Violation {
-    pub(crate) fn new(reason: String, evidence: Vec<u64>) -> Violation {
-        Violation { reason, evidence, cycle: Vec::new(), values: String::new() }
+    pub(crate) fn new(anomaly: &str, reason: String, evidence: Vec<u64>) -> Violation {
+        Violation {
+            anomaly: anomaly.to_owned(),
+            reason,
+            evidence,
+            cycle: Vec::new(),
+            values: String::new(),
+        }
     }
 }

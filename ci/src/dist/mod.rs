@@ -57,10 +57,12 @@ pub(crate) fn build(root: &Path) -> Result<PathBuf, String> {
             run(Command::new("strip")
                 .args(["--strip-debug", "-o"])
                 .args([&program, &target(root).join(profile).join(name)]))?;
-            if !INDIRECT.contains(name) {
-                completions::write(&program, &contents.join("completions"))?;
-            }
         }
+    }
+    // The help of `mettle check` comes from another program, so all must be in place.
+    let programs = PACKAGES.iter().flat_map(|(_, _, programs)| *programs);
+    for name in programs.filter(|name| !INDIRECT.contains(name)) {
+        completions::write(&contents.join("bin").join(name), &contents.join("completions"))?;
     }
     for (from, to) in FILES {
         copy_tracked(root, from, &contents.join(to))?;
@@ -112,12 +114,12 @@ pub(crate) fn check(root: &Path) -> Result<(), String> {
     run(Command::new("tar").arg("-xzf").arg(archive).current_dir(&scratch))?;
     let site = systems::install(root).ok_or("cannot install what the examples need")?;
     let redis = format!("mettle run ../examples/redis.toml --set site={}", site.display());
-    let etcd = "mettle-sim run etcd/lost-delete --server /usr/bin/etcd --known etcd";
+    let etcd = "mettle run etcd/lost-delete --server /usr/bin/etcd --known etcd";
     let commands = [
-        (redis.as_str(), 0, "1 run"),
+        (redis.as_str(), 0, "PASS"),
         (etcd, 0, "etcd/lost-delete"),
         ("mettle init --model set", 0, "wrote system.toml"),
-        ("mettle run system.toml", 0, "1 run"),
+        ("mettle run system.toml", 0, "PASS"),
     ];
     smoke_test::run(&scratch.path().join(NAME), &commands)
 }

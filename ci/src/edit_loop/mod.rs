@@ -19,7 +19,10 @@ use edit::EDITS;
 /// The arguments of the README's first command, and the files that it writes.
 const COMMAND: &str = "sim run faults/leader-partition --seed 7";
 const PROGRAM: &str = "target/sim/mettle-sim";
-const VERDICT: &str = "target/reports/faults-leader-partition-7/verdict.json";
+const VERDICT: &str = "target/report/verdict.json";
+
+/// Replaces the default report directory, which differs between commits.
+const REPORT_DIR: &str = "--report-dir=target/report";
 
 /// The unit of the times in `/proc`, which does not depend on the kernel's configuration.
 const TICKS_PER_SECOND: f64 = 100.0;
@@ -110,7 +113,7 @@ fn measure(tree: &Path) -> Result<Step, String> {
 /// Returns [`COMMAND`] without the caller's compiler caches and target directory.
 fn command(tree: &Path) -> Command {
     let mut command = cargo(tree);
-    command.args(COMMAND.split(' ')).env_remove("CARGO_INCREMENTAL").envs([
+    command.args(COMMAND.split(' ')).arg(REPORT_DIR).env_remove("CARGO_INCREMENTAL").envs([
         ("CARGO_TARGET_DIR", "target"),
         ("CARGO_BUILD_BUILD_DIR", "target"),
         ("CARGO_TERM_COLOR", "never"),

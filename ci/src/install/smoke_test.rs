@@ -10,23 +10,26 @@ use std::time::Duration;
 /// A command line, with its expected exit code and a string that its output must contain.
 type Line<'a> = (&'a str, i32, &'a str);
 
-const COMMANDS: [Line<'static>; 12] = [
+const COMMANDS: [Line<'static>; 15] = [
     ("mettle --help", 0, "Usage: mettle <COMMAND>"),
-    ("mettle-sim run faults/leader-partition --seed 7", 0, "PASS"),
-    ("mettle-check target/reports/faults-leader-partition-7/history.ndjson", 0, ": legal"),
+    ("mettle run faults/leader-partition --seed 7", 0, "PASS"),
+    ("mettle check target/simulations/faults-leader-partition/seed-7/history.ndjson", 0, "PASS"),
+    ("mettle schema", 0, "$schema"),
+    ("mettle new faults/mine", 0, "mettle run faults/mine"),
+    ("mettle sweep faults/mine --seeds 1..3", 0, "2 runs passed"),
+    (
+        "mettle run planted/reference/R2 --seed 1 --plant R2 --report-dir bug",
+        1,
+        "mettle shrink bug",
+    ),
+    ("mettle shrink bug --max-runs 20", 1, "mettle run bug/smallest/plan.json"),
+    ("mettle planted --saved R2", 0, "1 of 1"),
+    ("mettle run faults/no-such-thing", 4, "`mettle list`"),
+    ("mettle real smoke/basic-1 --seed 1", 0, "PASS"),
+    ("mettle check --help", 0, "Usage: mettle check"),
+    ("mettle-check --help", 0, "Usage: mettle-check"),
     ("mettle-sim --help", 0, "Usage: mettle-sim <COMMAND>"),
     ("mettle-sim schema", 0, "$schema"),
-    ("mettle-sim new faults/mine", 0, "mettle-sim run faults/mine"),
-    ("mettle-sim sweep faults/mine --seeds 1..3", 0, "2 pass"),
-    (
-        "mettle-sim run planted/reference/R2 --seed 1 --plant R2 --report-dir bug",
-        1,
-        "mettle-sim shrink bug",
-    ),
-    ("mettle-sim shrink bug --max-runs 20", 1, "mettle-sim run target/shrunk/"),
-    ("mettle-sim planted --saved R2", 0, "1 of 1"),
-    ("mettle-sim run faults/no-such-thing", 4, "`mettle-sim list`"),
-    ("mettle-sim real smoke/basic-1 --seed 1", 0, "PASS"),
 ];
 
 /// Runs the binaries of `prefix/bin` in `prefix/empty`, with the usual commands and `more`.
@@ -54,9 +57,9 @@ pub(crate) fn run(prefix: &Path, more: &[Line<'_>]) -> Result<(), String> {
             ));
         }
     }
-    let page = directory.join("target/reports/faults-leader-partition-7/index.html");
-    if !std::fs::read_to_string(page).is_ok_and(|page| page.contains("mettle-sim replay")) {
-        return Err("the run's index.html is missing or lacks `mettle-sim replay`".to_owned());
+    let page = directory.join("target/simulations/faults-leader-partition/seed-7/index.html");
+    if !std::fs::read_to_string(page).is_ok_and(|page| page.contains("mettle replay")) {
+        return Err("the run's index.html is missing or lacks `mettle replay`".to_owned());
     }
     serves_a_put(command).map_err(|cause| format!("a put to mettled failed: {cause}"))
 }

@@ -4,9 +4,9 @@ use std::fs;
 use std::path::Path;
 
 use super::{blocks, console, pages};
-use crate::cargo;
 use crate::releases::{RELEASES, export};
 use crate::tools::directory;
+use crate::{cargo, tidy};
 
 /// Where the last release has its example crates.
 const EXAMPLES: &str = "sim/examples";
@@ -16,6 +16,8 @@ const EXAMPLES: &str = "sim/examples";
 const STEPS: &[(&str, &str)] = &[
     // The call still works, and tests make it. The copies of the blocks rely on the default.
     (".isolated()", ""),
+    // A test of the register quotes the words of a failure, which are not promised.
+    ("\" s  power_loss\"", "\"fault: power loss\""),
 ];
 
 /// Returns whether the release's Rust, TOML, console examples and example crates work with the current code.
@@ -36,7 +38,7 @@ pub(crate) fn check(root: &Path) -> bool {
 fn check_pages(root: &Path, release: &Path) -> Result<(), String> {
     let mut pages = pages(release).map_err(|error| error.to_string())?;
     for page in &mut pages {
-        page.text = STEPS.iter().fold(page.text.clone(), |text, (old, new)| text.replace(old, new));
+        page.text = with_steps(&page.text);
     }
     let mut problems = blocks::problems(root, &pages);
     // The words of the output are not promised.
@@ -45,9 +47,17 @@ fn check_pages(root: &Path, release: &Path) -> Result<(), String> {
     if problems.is_empty() { Ok(()) } else { Err(problems.join("\n")) }
 }
 
-/// Gives a released example the current manifest and lock file, and so the dependencies that `cargo ci example` builds.
+fn with_steps(text: &str) -> String {
+    STEPS.iter().fold(text.to_owned(), |text, (old, new)| text.replace(old, new))
+}
+
+/// Applies the steps to a released example. Gives it the current manifest and lock file, and so the dependencies that
+/// `cargo ci example` builds.
 fn adopt(current: &Path, copy: &Path) -> Result<(), String> {
     let copy_files = || {
+        for source in tidy::files(copy, "rs").iter().map(|file| copy.join(file)) {
+            fs::write(&source, with_steps(&fs::read_to_string(&source)?))?;
+        }
         fs::copy(current.join("Cargo.lock"), copy.join("Cargo.lock"))?;
         let manifest = fs::read_to_string(current.join("Cargo.toml"))?;
         let path = format!("path = \"{}/..", current.display());

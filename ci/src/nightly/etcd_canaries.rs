@@ -45,13 +45,13 @@ fn bugs(release: &str) -> Vec<Canary> {
 }
 
 fn search(root: &Path, server: &str, bug: &Canary) -> Canary {
-    let reports = format!("{OUTPUT_DIR}/reports/canaries");
-    let words = ["sweep", &bug.scenario, "--server", server, "--known", "etcd"];
+    let reports = format!("{OUTPUT_DIR}/reports/canaries/{}", bug.bug);
+    let words = ["sweep", &bug.scenario, "--server", server, "--known", "etcd", "--keep-going"];
     let repro = format!("cargo sim {} --seeds 1..={SEEDS_MAX}", words.join(" "));
     let mut canary = Canary { repro, ..bug.clone() };
     while !canary.caught && canary.seeds < SEEDS_MAX && canary.complaint.is_none() {
         let seeds = format!("{}..={}", canary.seeds + 1, canary.seeds + BATCH);
-        let options = ["--seeds", &seeds, "--report-dir", &reports];
+        let options = ["--seeds", &seeds, "--shrink-seconds", "0", "--report-dir", &reports];
         match steps::sim::<Value>(root, &[&words[..], &options].concat()) {
             Ok(result) => {
                 canary.checker = result["known"][&bug.bug]["checker"].as_str().map(str::to_owned);

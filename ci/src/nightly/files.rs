@@ -29,11 +29,11 @@ mod tests {
         let scratch = tempfile::tempdir().unwrap();
         let directory = scratch.path();
         let cases = [
-            (true, None, "unfinished", 1),
-            (false, Some("no result".to_owned()), "red", 1),
-            (false, None, "green", 0),
+            (true, None, "unfinished", "unfinished", 1),
+            (false, Some("no result".to_owned()), "red", "failed", 1),
+            (false, None, "green", "pass", 0),
         ];
-        for (is_unfinished, error, expected, failures) in cases {
+        for (is_unfinished, error, expected, shown, failures) in cases {
             let mut nightly = NightlyRun { is_unfinished, error, ..NightlyRun::default() };
             nightly.night.date = "2026-12-18".to_owned();
             nightly.night.begun_ms = vec![1];
@@ -43,8 +43,8 @@ mod tests {
             assert!(read("2026-12-18.json").contains(&format!("\"verdict\": \"{expected}\"")));
             assert!(read("junit.xml").contains(&format!("failures=\"{failures}\"")), "{expected}");
             let page = read("index.html");
-            assert!(page.contains(&format!("class=\"verdict {expected}\"")), "{page}");
-            assert!(page.contains(&format!("<rect class=\"{expected}\"")), "{page}");
+            assert!(page.contains(&format!("class=\"verdict {shown}\"")), "{page}");
+            assert!(page.contains(&format!(">{shown}</td>")), "{page}");
         }
     }
 }

@@ -1,6 +1,6 @@
 //! `cargo ci nightly-merge`: combines the shards of a nightly run into one record, page and JUnit file.
 //!
-//! A shard is a directory with copies of the shard's `target/nightly` and `target/shrunk`.
+//! A shard is a directory with a copy of the shard's `target/nightly`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
@@ -219,7 +219,7 @@ mod tests {
         let directory = scratch.path().join("directory");
         for number in [1, 2] {
             let mut nightly = shard(&format!("{number}/2"), &[]);
-            let small = Shrunk::new(1, 1, true, "../shrunk/x", "");
+            let small = Shrunk::new(1, 1, true, "reports/x/smallest", "");
             let (report, small) = (Some("reports/x".into()), (number == 2).then_some(small));
             let mut failure = Failure::default();
             (failure.count, failure.report, failure.small) = (number, report, small);
@@ -231,7 +231,9 @@ mod tests {
         }
         assert!(!run(&MergeArgs { directory: directory.clone(), run: "run".into() }));
         let page = std::fs::read_to_string(directory.join("index.html")).unwrap();
-        for wanted in ["3 × ", "\"run/s2/nightly/reports/x/", "\"run/s2/nightly/../shrunk/x/"] {
+        for wanted in
+            ["3 × ", "\"run/s2/nightly/reports/x/", "\"run/s2/nightly/reports/x/smallest/"]
+        {
             assert!(page.contains(wanted), "{wanted} is not in {page}");
         }
         assert!(directory.join("junit.xml").is_file());

@@ -57,7 +57,7 @@ pub(super) fn sweep(
         None => command.arg("sweep"),
     };
     command.args(["--fresh", "--seed-base", &nightly.seed_base, "--hours", &hours.to_string()]);
-    command.args(["--max-failures", FAILURES_MAX, "--same", "5%", "--shrink", "--json"]);
+    command.args(["--max-failures", FAILURES_MAX, "--same", "5%", "--json"]);
     command.args(["--report-dir", &reports, "--nightly", &reports, "--checkpoint", &checkpoint]);
     command.args(nightly.shard.iter().flat_map(|shard| ["--shard", shard]));
     command.args(nightly.known_file.iter().flat_map(|file| ["--known", file]));

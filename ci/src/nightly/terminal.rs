@@ -57,7 +57,13 @@ fn text(nightly: &NightlyRun) -> String {
     if !nightly.sampled.is_empty() {
         lines.push(format!("  sampled    {}", nightly.sampled.join(", ")));
     }
-    let known = nightly.night.known.lines().into_iter().chain(nightly.night.known_exposure.lines());
+    let known = nightly
+        .night
+        .known
+        .rows()
+        .into_iter()
+        .map(|(_, text)| text)
+        .chain(nightly.night.known_exposure.lines());
     lines.extend(known.map(|line| format!("  {line}")));
     let missed = nightly.canaries.iter().filter(|canary| !canary.caught);
     let missed = missed.map(|it| (format!("missed {}: {}", it.bug, it.wrong), &it.repro));

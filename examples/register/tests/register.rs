@@ -120,8 +120,8 @@ fn the_invariant_sees_that_a_member_forgets_to_sync() {
         .expect("a member forgets what it accepted");
     assert_eq!(failure.checker, "observe.accepted_values_survive", "{failure}");
     assert!(failure.reason.ends_with("and starts with 0"), "{failure}");
-    // The message lists the fault with its time, and the HTML report exists.
-    assert!(failure.to_string().contains(" s  power_loss"), "{failure}");
+    // The message lists the fault, and the HTML report exists.
+    assert!(failure.to_string().contains("fault: power loss"), "{failure}");
     assert!(failure.report.join("index.html").is_file(), "{failure}");
     let verdict = std::fs::read_to_string(failure.report.join("verdict.json")).unwrap();
     assert!(verdict.contains("::Members, with a test's own workload"), "{verdict}");

@@ -6,20 +6,20 @@ use mettle_checker::changes::changes;
 use mettle_checker::display::row::of_history;
 use mettle_checker::history::History;
 use mettle_page::scene::{Scene, Stage};
-use mettle_page::{Fault, Finding, Meanwhile, Page};
+use mettle_page::{Fault, Meanwhile, Page};
 use mettle_scenarios::checks::id;
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::{Plan, fault as table};
 use serde::Serialize;
 
 use super::messages::{Messages, near};
-use crate::checked::{self, GAPS_SHOWN};
+
 use crate::commands::Commands;
+use crate::excerpt::Excerpt;
 use crate::guarantees::{CheckResult, examined};
-use crate::summary::course;
 use crate::timeline::{FaultSpan, Timeline};
-use crate::untested;
-use crate::verdict::{self, NOT_CHECKED, TimelineEvent, Verdict};
+use crate::verdict::{Finding, NOT_CHECKED, TimelineEvent, Verdict};
+use crate::{untested, view};
 
 /// The page's data other than the history and the faults. The timeline is flattened into it, so a new timeline field
 /// needs no change here.
@@ -28,22 +28,16 @@ struct RunData<'a> {
     #[serde(flatten)]
     timeline: &'a Timeline,
     probes: &'a BTreeMap<String, u64>,
-    /// The events that led to each check's first finding, by check name.
+    /// The events that led to each check's first finding, by its id.
     courses: BTreeMap<&'a str, Vec<TimelineEvent>>,
     /// The id of each failed check, by its long name.
     ids: BTreeMap<&'a str, &'a str>,
-    /// What was checked, as (label, text).
-    checked: Vec<(&'static str, String)>,
-    /// The largest gaps in the checks, and then the others.
-    not_checked: Vec<&'a str>,
-    also_not_checked: Vec<&'a str>,
+    /// The nodes that have names, by their numbers.
+    names: BTreeMap<usize, &'a str>,
     /// The ids of the checks that had no case.
     without_cases: Vec<&'a str>,
     /// The ids of the successful operations that were not checked.
     unchecked: Vec<u64>,
-    /// How often each excuse was used, as one line.
-    excused: Option<String>,
-    notes: Vec<String>,
     /// Whether records without a member went through the proxy.
     proxy: bool,
     traffic_end_ns: u64,
@@ -58,38 +52,22 @@ pub(super) fn collect<'a>(
     verdict: &'a Verdict,
     timeline: &'a Timeline,
     commands: &'a Commands,
+    excerpt: Excerpt,
 ) -> Page<'a> {
     let changes = changes(history, &timeline.placed);
     let stage = Stage { changes: Some(&changes), ..stage(plan, verdict, timeline) };
     let mut scene = Scene::new(of_history(history, &timeline.placed), stage).with_keys(history);
     scene.members = u64::from(plan.members);
-    let planted = match &verdict.plants[..] {
-        [] => String::new(),
-        plants => format!(" · planted {}", plants.join(", ")),
-    };
-    let system =
-        verdict.system.iter().map(|system| format!(" · {system}")).collect::<Vec<_>>().concat();
-    let build =
-        verdict.build.iter().map(|build| format!(" · build {build}")).collect::<Vec<_>>().concat();
     let operations = verdict.operations;
-    let findings = verdict.findings.iter().map(|finding| Finding {
-        verdict: finding.verdict.name(),
-        checker: id(&finding.checker),
-        reason: &finding.reason,
-        at_ns: finding.at_ns,
-        records: &finding.records,
-    });
     let faults = timeline.faults_without_switches().map(fault);
     let run = run(plan, history, verdict, timeline, commands);
     Page {
         title: plan.title.clone(),
-        subtitle: format!("{} · seed {}{planted}{system}{build}", verdict.scenario, verdict.seed),
-        verdict: verdict.verdict.name(),
-        checker: verdict.checker.as_deref().map(id),
+        view: view::of(verdict, None, excerpt),
         repro: verdict.with_build(&commands.again),
         figures: figures(verdict, scene.end),
         operations: [operations.ok, operations.fail, operations.unknown],
-        findings: findings.collect(),
+
         violation: violation(verdict, history),
         revision: None,
         faults: faults.collect(),
@@ -105,27 +83,18 @@ fn run<'a>(
     timeline: &'a Timeline,
     commands: &'a Commands,
 ) -> RunData<'a> {
-    let gaps = || checked::gaps(verdict);
+    let course = |it: &'a Finding| {
+        (id(&it.checker), crate::story::of(verdict, verdict.finding(Some(&it.checker))))
+    };
     let omissions = verdict.notes.iter().filter(|note| note.checker == NOT_CHECKED);
     RunData {
         timeline,
         probes: &verdict.probes,
-        courses: courses(verdict, timeline, history),
+        courses: verdict.findings.iter().map(course).collect(),
         ids: verdict.findings.iter().map(|it| (&*it.checker, id(&it.checker))).collect(),
-        checked: if verdict.findings.is_empty() {
-            checked::rows(verdict, false)
-        } else {
-            Vec::new()
-        },
-        not_checked: gaps().take(GAPS_SHOWN).collect(),
-        also_not_checked: gaps().skip(GAPS_SHOWN).chain(checked::routine(verdict)).collect(),
+        names: verdict.named_nodes().collect(),
         without_cases: untested::checks(verdict),
         unchecked: omissions.flat_map(|note| note.records.iter().copied()).collect(),
-        excused: verdict.excused(),
-        notes: verdict
-            .other_notes()
-            .map(|it| format!("{}: {}", id(&it.checker), it.reason))
-            .collect(),
         proxy: verdict.features().any(|feature| feature == "proxy"),
         traffic_end_ns: plan.duration_ns,
         messages: near(&timeline.messages, &moments(verdict, timeline, history), timeline.end_ns),
@@ -140,7 +109,7 @@ pub(super) fn stage<'a>(plan: &Plan, verdict: &'a Verdict, timeline: &Timeline) 
         base: Some(0),
         end: timeline.end_ns,
         counted: false,
-        marked: verdict.findings.first().map_or(&[], |first| &first.records),
+        marked: verdict.lead().map_or(&[], |first| &first.records),
         changes: None,
     }
 }
@@ -166,45 +135,17 @@ fn fault(span: &FaultSpan) -> Fault<'_> {
 
 fn figures(verdict: &Verdict, end_ns: u64) -> Vec<(String, String, String)> {
     let figure = |name: &str, value: String, small: String| (name.to_owned(), value, small);
-    let mut all = vec![
+    let hash: String = verdict.trace_hash.chars().take(16).collect();
+    vec![
         figure("simulated", format!("{:.1} s", end_ns as f64 / 1e9), String::new()),
         figure("elections", verdict.leaders.to_string(), String::new()),
-    ];
-    all.extend(verdict.faults.iter().map(|fault| {
-        let fired = format!("{}/{}", fault.fired, fault.armed);
-        figure(
-            &fault.name.replace('_', " "),
-            fired,
-            format!(" fired · {} with effect", fault.effect),
-        )
-    }));
-    all.extend(verdict.exempt_permille.map(|permille| {
-        figure(
-            "exempt",
-            format!("{} %", permille.div_ceil(10)),
-            " from availability checks".to_owned(),
-        )
-    }));
-    let hash: String = verdict.trace_hash.chars().take(16).collect();
-    all.push(figure("event hash", hash, "…".to_owned()));
-    all
-}
-
-fn courses<'a>(
-    verdict: &'a Verdict,
-    timeline: &Timeline,
-    history: &History,
-) -> BTreeMap<&'a str, Vec<TimelineEvent>> {
-    let with_course = |finding: &'a verdict::Finding| {
-        (&*finding.checker, course(finding, timeline, &history.records))
-    };
-    // Iterate in reverse, so that each check's first finding overwrites its later ones in the map.
-    verdict.findings.iter().rev().map(with_course).collect()
+        figure("event hash", hash, "…".to_owned()),
+    ]
 }
 
 /// Returns the times of interest: those of the findings and their evidence or, for a passing run, of the elections.
 fn moments(verdict: &Verdict, timeline: &Timeline, history: &History) -> Vec<u64> {
-    let Some(first) = verdict.findings.first() else {
+    let Some(first) = verdict.lead() else {
         return timeline.leaders.iter().map(|leader| leader.at_ns).collect();
     };
     let evidence = history.records.iter().filter(|record| first.records.contains(&record.id));
@@ -217,7 +158,7 @@ fn moments(verdict: &Verdict, timeline: &Timeline, history: &History) -> Vec<u64
 
 /// Returns the time of the first finding or, if it has no time, the end of the last operation in its evidence.
 fn violation(verdict: &Verdict, history: &History) -> Option<u64> {
-    let first = verdict.findings.first()?;
+    let first = verdict.lead()?;
     let evidence = history.records.iter().filter(|record| first.records.contains(&record.id));
     first.at_ns.or_else(|| evidence.map(|record| record.return_ns.unwrap_or(record.call_ns)).max())
 }

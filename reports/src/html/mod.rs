@@ -17,9 +17,9 @@ use mettle_scenarios::{Plan, fault};
 use serde::Serialize;
 
 use crate::commands::Commands;
-use crate::excerpt::{self, Shapes};
+use crate::excerpt::Excerpt;
 use crate::timeline::{Annotation, Timeline, Topic};
-use crate::verdict::{TimelineEvent, Verdict};
+use crate::verdict::Verdict;
 
 /// A kind of result that a later command can add to an existing page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,29 +37,25 @@ pub fn page(
     verdict: &Verdict,
     timeline: &Timeline,
     commands: &Commands,
-    annotations: &[Annotation],
+    Details { annotations, excerpt, .. }: &Details,
 ) -> String {
-    let mut page = data::collect(plan, history, verdict, timeline, commands);
+    let mut page = data::collect(plan, history, verdict, timeline, commands, excerpt.clone());
     page.run["annotations"] = serde_json::json!(annotations);
-    let lines =
-        excerpt::select(&timeline.log, verdict, timeline.first_fault_ns(), &Shapes::default());
-    page.run["excerpt"] = serde_json::json!(lines);
     let after_history =
         annotations.iter().filter(|it| matches!(it.topic, Topic::Step | Topic::Call));
     // Only the verdict has the steps and calls that led to a finding after the history.
-    if let (Some(first), Some(earliest)) = (verdict.findings.first(), verdict.course.first())
+    if let (Some(first), Some(earliest)) = (verdict.lead(), page.view.story.first())
         && let Some(at_ns) = first.at_ns
         && after_history.map(|it| it.from_ns).any(|it| it == earliest.at_ns)
     {
         let margin_ns = at_ns.saturating_sub(earliest.at_ns) / 10 + MILLISECOND;
         let focus_ns = earliest.at_ns.saturating_sub(margin_ns)..at_ns + margin_ns;
         page.run["focus_ns"] = serde_json::json!(focus_ns);
-        page.run["courses"][&first.checker] = serde_json::json!(verdict.course);
     }
     page.render()
 }
 
-/// The optional parts of [`page_of_rows`].
+/// The optional parts of a page. [`page`] shows only the annotations and the excerpt.
 #[derive(Clone, Debug, Default)]
 pub struct Details {
     /// Events that the rows do not show.
@@ -70,10 +66,10 @@ pub struct Details {
     pub export: Option<String>,
     /// The edges of a cycle of transactions.
     pub cycle: serde_json::Value,
-    /// What the system's weaker promises have allowed.
-    pub allowed: String,
-    /// The lines of the nodes' output that stand out.
-    pub excerpt: Vec<TimelineEvent>,
+    /// The rows that the harness adds to the verdict.
+    pub rows: Vec<mettle_page::verdict::Row>,
+    /// What the verdict quotes.
+    pub excerpt: Excerpt,
 }
 
 /// Renders the page of a system other than etcd, whose operations the caller has formatted as `rows`.
@@ -85,7 +81,14 @@ pub fn page_of_rows(
     commands: &Commands,
     details: &Details,
 ) -> String {
-    let mut page = data::collect(plan, &History::default(), verdict, timeline, commands);
+    let mut page = data::collect(
+        plan,
+        &History::default(),
+        verdict,
+        timeline,
+        commands,
+        details.excerpt.clone(),
+    );
     page.run["annotations"] = serde_json::json!(details.annotations);
     page.run["focus_ns"] = serde_json::json!(details.focus_ns);
     page.run["commands"]["export"] = serde_json::json!(details.export);
@@ -96,14 +99,16 @@ pub fn page_of_rows(
         fault.family = kind.map(|(family, _)| family.name);
     }
     page.run["cycle"] = details.cycle.clone();
-    page.run["allowed"] = serde_json::json!(details.allowed);
+    page.view.rows.extend(details.rows.iter().cloned());
     page.run["is_own_model"] = true.into();
-    page.run["excerpt"] = serde_json::json!(details.excerpt);
+
     page.figures.retain(|(name, ..)| name != "elections" || verdict.leaders > 0);
     page.scene = Scene::new(rows, data::stage(plan, verdict, timeline));
     page.scene.members = u64::from(plan.members);
-    if let Some(checker) = &verdict.checker {
-        page.run["courses"][checker] = serde_json::json!(verdict.course);
+    // The descriptions of the checks are in etcd's words.
+    for check in page.run["guarantees"].as_array_mut().into_iter().flatten() {
+        let meaning = check["id"].as_str().and_then(crate::checks::general_meaning);
+        check["question"] = meaning.unwrap_or_default().into();
     }
     page.render()
 }

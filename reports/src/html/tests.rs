@@ -5,7 +5,7 @@ use mettle_checker::history::{PutRequest, Record, Request, RpcError};
 use mettle_page::lanes::assign;
 use mettle_scenarios::fault::FAMILIES;
 
-use super::{PageAddition, learns, page};
+use super::{Details, PageAddition, learns, page};
 use crate::commands::Commands;
 use crate::fixture::{broken, history, plan};
 use crate::timeline::{FaultSpan, Leadership, Timeline};
@@ -29,7 +29,7 @@ fn with(placed: Vec<(i64, u64)>) -> String {
         ..Timeline::default()
     };
     let commands = Commands { again: "cargo sim run x.json".to_owned(), ..Commands::default() };
-    page(&plan(), &history(), &broken().verdict, &timeline, &commands, &[])
+    page(&plan(), &history(), &broken(), &timeline, &commands, &Details::default())
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn short_lived_clients_share_lanes_if_there_are_many() {
 
 #[test]
 fn annotations_and_unchecked_periods_reach_the_page() {
-    let mut verdict = broken().verdict;
+    let mut verdict = broken();
     verdict.notes.push(crate::fixture::not_checked());
     verdict.notes[0].records = vec![2, 5];
     let login =
@@ -153,25 +153,34 @@ fn annotations_and_unchecked_periods_reach_the_page() {
         &verdict,
         &Timeline::default(),
         &Commands::default(),
-        &[login],
+        &Details { annotations: vec![login], ..Details::default() },
     );
     let run = &data(&page)["run"];
     assert_eq!(run["annotations"][0]["text"], "</script>");
     assert_eq!(run["unchecked"], serde_json::json!([2, 5]));
-    assert_eq!(run["not_checked"][0], verdict.notes[0].reason);
-    assert_eq!(run["notes"], serde_json::json!([]));
+    assert_eq!(
+        data(&page)["view"]["summary"][1],
+        serde_json::json!(["not checked", verdict.notes[0].reason])
+    );
 }
 
 #[test]
 fn the_page_opens_on_the_calls_before_a_finding_after_the_history() {
-    let (mut verdict, words) = (broken().verdict, "tester→proxy call 1 Watch".to_owned());
+    let (mut verdict, words) = (broken(), "tester→proxy call 1 Watch".to_owned());
     verdict.findings[0].at_ns = Some(30_000_000);
     let call =
         super::Annotation::new(super::Topic::Call, None, 20_000_000..20_000_000, words.clone());
     verdict.course =
         vec![crate::verdict::TimelineEvent { at_ns: call.from_ns, words, record: None }];
     let (timeline, commands) = (Timeline::default(), Commands::default());
-    let page = super::page(&plan(), &history(), &verdict, &timeline, &commands, &[call]);
+    let page = super::page(
+        &plan(),
+        &history(),
+        &verdict,
+        &timeline,
+        &commands,
+        &Details { annotations: vec![call], ..Details::default() },
+    );
     let run = &data(&page)["run"];
     assert_eq!(run["focus_ns"], serde_json::json!({ "start": 18_000_000, "end": 32_000_000 }));
     assert_eq!(run["courses"][&verdict.findings[0].checker][0]["words"], verdict.course[0].words);

@@ -1,5 +1,6 @@
 //! Counts the cases of many runs by feature, fault family and check family.
 
+use mettle_page::verdict::Row;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
@@ -54,12 +55,13 @@ impl Coverage {
     /// Counts one run.
     pub fn add(&mut self, verdict: &Verdict) {
         let features: BTreeSet<&str> = verdict.features().collect();
-        let several = u64::from(!features.contains(SINGLE_MEMBER));
+        let several = u64::from(!features.contains(SINGLE_MEMBER) && verdict.nodes.len() != 1);
         let Operations { ok, fail, unknown } = verdict.operations;
         self.runs += 1;
         self.runs_with_several_members += several;
         let notes = verdict.not_checked().filter(|it| !it.starts_with(HISTORY_SKIPS));
-        let subjects: BTreeSet<&str> = notes.map(subject).collect();
+        let subjects: BTreeSet<&str> = // Only the harness for etcd's API puts times and members into its notes.
+            notes.map(|note| if verdict.is_of_etcd() { subject(note) } else { note }).collect();
         self.runs_not_fully_checked += u64::from(!subjects.is_empty());
         for subject in subjects {
             *self.not_checked.entry(subject.to_owned()).or_default() += 1;
@@ -215,31 +217,33 @@ impl Coverage {
         families.filter(|it| *it != OTHER_FAMILY && self.cell([ANY, ANY, it]) == 0).collect()
     }
 
-    /// Returns lines for the terminal: how many runs were not fully checked, the excuses, and the first gaps.
-    pub fn lines(&self) -> Vec<String> {
-        let (mut lines, gaps) = (Vec::new(), self.gaps());
-        if self.runs_not_fully_checked > 0 {
-            lines.push(format!(
-                "not checked: parts of {}",
-                count(self.runs_not_fully_checked as usize, "run")
-            ));
-            let mut subjects = Vec::from_iter(&self.not_checked);
-            subjects.sort_by_key(|(_, runs)| std::cmp::Reverse(**runs));
-            let largest = subjects.into_iter().take(GAPS_SHOWN);
-            lines.extend(largest.map(|(subject, runs)| {
-                format!("  in {}: {subject}", count(*runs as usize, "run"))
-            }));
-        }
-        for (disk, runs) in &self.unusual_disks {
-            lines.push(format!("disk, in {}: {disk}", count(*runs as usize, "run")));
-        }
-        lines.extend(mettle_excuses::listed(&self.excuses).map(|it| format!("excused: {it}")));
-        if !gaps.is_empty() {
-            let first = gaps[..gaps.len().min(GAPS_SHOWN)].join("; ");
-            let more = if gaps.len() > GAPS_SHOWN { "; more on the page" } else { "" };
-            lines.push(format!("{} in the matrix: {first}{more}", count(gaps.len(), "gap")));
-        }
-        lines
+    /// Returns the rows of a verdict: what was not checked in how many runs, unusual disks, and the excuses.
+    pub fn rows(&self) -> Vec<Row> {
+        let runs = |number: &u64| count(*number as usize, "run");
+        let mut subjects = Vec::from_iter(&self.not_checked);
+        subjects.sort_by_key(|(_, runs)| std::cmp::Reverse(**runs));
+        let more = subjects.len().saturating_sub(GAPS_SHOWN);
+        let largest = subjects
+            .into_iter()
+            .take(GAPS_SHOWN)
+            .map(|(what, number)| format!("in {}: {what}", runs(number)));
+        let gaps = largest
+            .chain((more > 0).then(|| format!("and {more} more, in the reports of the runs")));
+        let disks = self
+            .unusual_disks
+            .iter()
+            .map(|(disk, number)| ("disk", format!("in {}: {disk}", runs(number))));
+        let excuses = mettle_excuses::listed(&self.excuses).map(|text| ("excused", text));
+        gaps.map(|text| ("not checked", text)).chain(disks).chain(excuses).collect()
+    }
+
+    /// Names the first gaps in the matrix, if it has any.
+    pub fn gaps_line(&self) -> Option<String> {
+        let gaps = self.gaps();
+        let first = gaps[..gaps.len().min(GAPS_SHOWN)].join("; ");
+        let more = if gaps.len() > GAPS_SHOWN { "; more on the page" } else { "" };
+        (!gaps.is_empty())
+            .then(|| format!("{} in the matrix: {first}{more}", count(gaps.len(), "gap")))
     }
 }
 

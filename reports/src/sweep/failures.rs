@@ -7,7 +7,7 @@ use mettle_scenarios::checks;
 use serde::{Deserialize, Serialize};
 
 use super::signature::Signature;
-use crate::verdict::{Bucket, QUOTING};
+use crate::verdict::{Bucket, Finding, QUOTING};
 
 /// The maximum length of a title that quotes a message, in characters.
 const TITLE_CHARS: usize = 160;
@@ -28,6 +28,18 @@ pub struct Failure {
     pub first_seed: u64,
     /// The example's message.
     pub reason: String,
+    /// The example's kind of violation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub anomaly: Option<String>,
+    /// The message with which a node of the example exited.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fatal_message: Option<String>,
+    /// What a client saw, if the check is one of the members' internal state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub seen: Option<String>,
+    /// What the check verifies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rule: Option<String>,
     /// The command that reproduces the example.
     pub repro: String,
     /// The example's report directory.
@@ -49,8 +61,10 @@ pub struct Failure {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Shrunk {
     left: Size,
-    pub(super) complete: bool,
-    pub(super) report: String,
+    /// Whether the search finished.
+    pub complete: bool,
+    /// The directory of its report.
+    pub report: String,
     pub(super) repro: String,
 }
 
@@ -104,14 +118,16 @@ impl Shrunk {
 
 impl Failure {
     /// Describes one failed run without a report.
-    pub fn new(verdict: &str, bucket: &Bucket, seed: u64, reason: &str, repro: &str) -> Self {
+    pub fn new(verdict: &str, bucket: &Bucket, seed: u64, finding: &Finding, repro: &str) -> Self {
         Failure {
             verdict: verdict.into(),
             checker: checks::id(&bucket.checker).into(),
             sentence: bucket.clause.clone(),
             count: 1,
             first_seed: seed,
-            reason: reason.into(),
+            reason: finding.reason.clone(),
+            anomaly: finding.anomaly.clone(),
+            fatal_message: finding.fatal_message.clone(),
             repro: repro.into(),
             ..Failure::default()
         }
@@ -128,7 +144,8 @@ impl Failure {
     pub(super) fn anomaly(&self) -> Option<&str> {
         let is_generic =
             self.is_quoted || self.verdict == "error" || QUOTING.contains(&&*self.checker);
-        anomaly::split(&self.reason).0.filter(|_| !is_generic)
+        // The records of earlier releases have only the message.
+        self.anomaly.as_deref().or_else(|| anomaly::split(&self.reason).0).filter(|_| !is_generic)
     }
 
     fn title(&self) -> String {

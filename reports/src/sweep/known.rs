@@ -1,5 +1,6 @@
 //! Counts the runs that matched each entry of a list of known failures.
 
+use mettle_page::verdict::Row;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,11 @@ impl KnownRuns {
         self.0.iter().filter_map(|(name, runs)| Some((name.as_str(), runs.as_ref()?)))
     }
 
+    /// Returns how often a run has matched an entry.
+    pub fn runs(&self) -> u64 {
+        self.matched().map(|(_, it)| it.count).sum()
+    }
+
     pub(super) fn warning(&self) -> Option<String> {
         let unmatched: Vec<&str> =
             self.0.iter().filter(|it| it.1.is_none()).map(|it| it.0.as_str()).collect();
@@ -41,12 +47,12 @@ impl KnownRuns {
         })
     }
 
-    /// Returns lines for the terminal: the runs of each entry, and a warning of those without any.
-    pub fn lines(&self) -> Vec<String> {
+    /// Returns the rows of a verdict: the runs of each entry, and a warning of those without any.
+    pub fn rows(&self) -> Vec<Row> {
         let matched: Vec<String> =
             self.matched().map(|(name, it)| format!("{name} ×{}", it.count)).collect();
         let counts = (!matched.is_empty())
             .then(|| format!("runs with a known failure: {}", matched.join(", ")));
-        counts.into_iter().chain(self.warning()).collect()
+        counts.into_iter().chain(self.warning()).map(|text| ("known", text)).collect()
     }
 }

@@ -1,5 +1,6 @@
 //! Renders the sections of a sweep's page. The nightly run adds its own to them.
 
+use mettle_page::verdict::Row;
 use std::path::Path;
 
 use crate::url_path;
@@ -9,7 +10,7 @@ use mettle_checker::display::{count, xml};
 
 use super::dimensions::{self, ANY, RUNS};
 use super::{Coverage, Failure, Group, KnownRuns, groups};
-use crate::checks::meaning;
+use crate::checks::{general_meaning, meaning};
 
 /// The style sheet of the page.
 pub const STYLE: &str = include_str!("page.css");
@@ -31,6 +32,14 @@ pub fn document(
          <header><span class=\"verdict {verdict}\">{verdict}</span><div><h1>{title}</h1>\
          <p class=\"quiet\">{subtitle}</p>{problems}</div></header>\n{sections}</body></html>\n"
     )
+}
+
+/// Renders the rows of a sweep's verdict.
+pub fn rows_section<'a>(title: &str, rows: impl IntoIterator<Item = &'a Row>) -> String {
+    let row =
+        |(label, text): &Row| format!("<tr><th>{}</th><td>{}</td></tr>", xml(label), xml(text));
+    let rows = joined(rows.into_iter().map(row));
+    format!("<section><h2>{}</h2><table class=\"rows\">{rows}</table></section>\n", xml(title))
 }
 
 /// Renders the failures by group, and the [coverage](coverage_sections). Report paths must be relative to the page.
@@ -64,12 +73,12 @@ pub fn known_section(known: &KnownRuns) -> String {
 
 /// Renders the matrix, and the tables of checks and faults.
 pub fn coverage_sections(coverage: &Coverage) -> String {
-    [matrix(coverage), checks(coverage), faults(coverage)].concat()
+    [checks(coverage, meaning), faults(coverage), matrix(coverage)].concat()
 }
 
 /// Renders the tables of checks and faults without the matrix, whose features are those of etcd.
 pub fn table_sections(coverage: &Coverage) -> String {
-    checks(coverage) + &faults(coverage)
+    checks(coverage, general_meaning) + &faults(coverage)
 }
 
 /// Renders a collapsed list, or nothing if it is empty.
@@ -92,14 +101,18 @@ fn joined(parts: impl Iterator<Item = String>) -> String {
 fn article(group: &Group, remark: &str) -> String {
     let (first, others) = (&group.messages[0], &group.messages[1..]);
     let class = if first.verdict == "unknown" { "doubt" } else { "bad" };
-    let rule = meaning(&first.checker)
+    let rule = first
+        .rule
+        .as_ref()
         .map_or_else(String::new, |it| format!("<p class=\"quiet\">The check: {}</p>", xml(it)));
+    let seen =
+        joined(first.seen.iter().map(|it| format!("<p><b>Clients saw:</b> {}</p>", xml(it))));
     let others = match others.len() {
         0 => String::new(),
         number => details(&count(number, "other message"), &joined(others.iter().map(example))),
     };
     format!(
-        "<article><p><b class=\"{class}\">{} × {}</b> <span class=\"quiet\">{}</span></p>{rule}{}{others}</article>",
+        "<article><p><b class=\"{class}\">{} × {}</b> <span class=\"quiet\">{}</span></p>{seen}{rule}{}{others}</article>",
         group.count,
         xml(&group.title),
         xml(format!("{} {remark}", first.verdict.replace('_', " ")).trim_end()),
@@ -137,11 +150,11 @@ fn matrix(coverage: &Coverage) -> String {
     let used = features[1..].iter().filter(|it| coverage.cell([it, ANY, RUNS]) > 0);
     let needs = dimensions::NEEDS.map(|([one, other], why)| format!("{one} and {other}: {why}"));
     format!(
-        "<section><h2>Matrix</h2><p class=\"quiet\">A cell counts the cases of a check family in the runs that had a \
+        "<section><h2>Matrix</h2><details><summary>Cases by feature and fault</summary><p class=\"quiet\">A cell counts the cases of a check family in the runs that had a \
          feature, or in which a fault fired. An empty cell is an exclusion (n/a) or a gap. \
          The list omits gaps inside a wider one.</p>{}{}\
          <h3>Cases by feature</h3>{}<h3>Cases by fault</h3>{}{}\
-         <h3>Runs by feature and fault</h3>{}<h3>Runs with two features</h3>{}</section>\n",
+         <h3>Runs by feature and fault</h3>{}<h3>Runs with two features</h3>{}</details></section>\n",
         list("Gaps", &coverage.gaps()),
         list("Exclusions", &needs),
         table(coverage, &features, &columns, |feature, check| [feature, ANY, check]),
@@ -183,7 +196,7 @@ fn rounded(number: u64) -> String {
     }
 }
 
-fn checks(coverage: &Coverage) -> String {
+fn checks(coverage: &Coverage, meaning: fn(&str) -> Option<&'static str>) -> String {
     let share = |part: u64, all: u64| format!("{part} ({} %)", part * 100 / all.max(1));
     let rows = coverage.checks.iter().map(|(id, totals)| {
         format!(

@@ -9,7 +9,7 @@ use std::fmt;
 use mettle_scenarios::fault::{self, ProcessState};
 
 use super::Failure;
-use crate::verdict::quoted_exit;
+use crate::verdict::masked;
 
 /// The tags that are too common to identify a request.
 const COMMON: [&str; 3] = ["txn", "range_end", "serializable"];
@@ -77,7 +77,7 @@ impl fmt::Display for Signature {
 
 fn symptom(failure: &Failure) -> [String; 2] {
     // An exit says more about the cause than the unavailability that follows from it.
-    let what = match (failure.anomaly(), quoted_exit(&failure.reason)) {
+    let what = match (failure.anomaly(), failure.fatal_message.as_deref().map(masked)) {
         _ if BY_GUARD.contains(&failure.checker.as_str()) => failure.sentence.clone(),
         (Some(anomaly), Some(line)) => format!("{anomaly} after the exit `{line}`"),
         (anomaly, _) => anomaly.unwrap_or(&failure.sentence).to_owned(),

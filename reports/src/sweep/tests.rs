@@ -2,21 +2,18 @@
 
 use super::*;
 use crate::fixture;
-use crate::verdict::{Finding, Verdict};
+use crate::verdict::{Bucket, Finding, Status, Verdict};
 
 fn failure(checker: &str, seed: u64, reason: &str) -> Failure {
-    let finding = Finding {
-        checker: checker.into(),
-        reason: reason.into(),
-        ..fixture::broken().verdict.findings.remove(0)
-    };
-    Failure::new("broken", &finding.bucket(), seed, reason, "run <x>")
+    let mut finding = Finding::new(Status::Broken, checker, reason.into()).with_stated_anomaly();
+    finding.fatal_message = reason.split_once(" exited: ").map(|(_, message)| message.to_owned());
+    Failure::new("broken", &Bucket::of(&finding), seed, &finding, "run <x>")
 }
 
 /// Returns a run with network and process faults, and three cases of one check.
 fn run(features: &[&str], check: &str) -> Verdict {
     let seen = features.iter().map(|it| (format!("feature {it}"), 1)).collect();
-    Verdict { seen, examined: [(check.into(), 3)].into(), ..fixture::passed().verdict }
+    Verdict { seen, examined: [(check.into(), 3)].into(), ..fixture::passed() }
 }
 
 fn coverage(runs: &[Verdict]) -> Coverage {
@@ -137,7 +134,10 @@ fn merged_shards_count_like_one_sweep() {
     let totals = all.checks["raft.one_leader"];
     assert_eq!((totals.runs, totals.runs_with_several_members, totals.cases), (2, 1, 6));
     assert_eq!((all.operations, all.cell(["auth", "process faults", "raft"])), (3 * 1224, 3));
-    assert_eq!(all.lines()[0], "not checked: parts of 1 run");
+    assert_eq!(
+        all.rows(),
+        [("not checked", format!("in 1 run: {}", fixture::not_checked().reason))]
+    );
 }
 
 #[test]
@@ -152,16 +152,19 @@ fn text_stays_text() {
 #[test]
 fn excuses_are_counted_in_a_run_and_summed_in_a_sweep() {
     let mut run = fixture::passed();
-    run.verdict.seen.insert("excuse full_disk".to_owned(), 2);
-    let screen = crate::text::Screen { palette: crate::text::Palette::plain(), width: 80 };
+    run.seen.insert("excuse full_disk".to_owned(), 2);
     assert!(
-        crate::text::render(&run, &crate::text::Options::default(), &screen)
+        crate::view::of(&run, None, crate::excerpt::Excerpt::default())
+            .to_string()
             .contains("full_disk ×2")
     );
-    assert_eq!(serde_json::to_value(run.line()).unwrap()["excuses"]["full_disk"], 2);
+    assert_eq!(
+        crate::summary::fields(&run, crate::summary::Cost::default(), "")["excuses"]["full_disk"],
+        2
+    );
     let mut coverage = Coverage::default();
-    coverage.add(&run.verdict);
+    coverage.add(&run);
     coverage.merge(&coverage.clone());
-    assert!(coverage.lines().contains(&"excused: full_disk ×4".to_owned()));
+    assert!(coverage.rows().contains(&("excused", "full_disk ×4".to_owned())));
     assert!(super::page::sections(&[], &coverage).contains("full_disk: 4 uses"));
 }

@@ -6,7 +6,6 @@
 
 use std::fmt;
 
-use mettle_checker::anomaly;
 use serde::{Deserialize, Serialize};
 
 use super::Finding;
@@ -27,23 +26,20 @@ impl fmt::Display for Bucket {
     }
 }
 
-impl Finding {
-    /// Returns the bucket of this finding.
-    pub fn bucket(&self) -> Bucket {
-        let quotes = QUOTING.contains(&self.checker.as_str());
-        Bucket {
-            checker: self.checker.clone(),
-            clause: clause(anomaly::split(&self.reason).1, quotes),
-        }
+impl Bucket {
+    /// Returns the bucket of a finding.
+    pub fn of(finding: &Finding) -> Bucket {
+        let quotes = QUOTING.contains(&finding.checker.as_str());
+        Bucket { checker: finding.checker.clone(), clause: clause(finding.detail(), quotes) }
     }
 }
 
 /// Checks whose message ends by quoting the server's error or panic. Only that quote distinguishes their findings.
 pub(crate) const QUOTING: [&str; 2] = ["members_stay_up", "no_panic"];
 
-/// Returns the fatal line, with run-specific values masked, if a message mentions a member's exit.
-pub(crate) fn quoted_exit(reason: &str) -> Option<String> {
-    reason.split_once(" exited: ").map(|(_, line)| clause(line, true))
+/// Returns a fatal message, with run-specific values masked.
+pub(crate) fn masked(message: &str) -> String {
+    clause(message, true)
 }
 
 /// The prefixes that start an operation's description in a message. A description ends with its client, as in `by c3`.
@@ -147,14 +143,8 @@ mod tests {
     use crate::verdict::Status;
 
     fn clause_of(checker: &str, reason: &str) -> String {
-        let finding = Finding {
-            verdict: Status::Broken,
-            checker: checker.to_owned(),
-            reason: reason.to_owned(),
-            at_ns: None,
-            records: Vec::new(),
-        };
-        finding.bucket().clause
+        Bucket::of(&Finding::new(Status::Broken, checker, reason.to_owned()).with_stated_anomaly())
+            .clause
     }
 
     #[test]

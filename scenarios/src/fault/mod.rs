@@ -17,6 +17,7 @@ mod image;
 mod json;
 mod kind;
 mod link;
+pub mod list;
 mod maintenance;
 mod named_action;
 mod network;

@@ -38,14 +38,19 @@ fn defaults() -> Value {
 impl Plan {
     /// Formats the plan as version 2, with one line for each section, fault and operation.
     pub fn print_saved(&self) -> String {
-        self.print_saved_with(None)
+        self.print_saved_with(None, None)
     }
 
     /// Like [`Plan::print_saved`], with the options of the test that the plan belongs to.
-    pub fn print_saved_with(&self, test_options: Option<Value>) -> String {
+    pub fn print_saved_with(
+        &self,
+        test_options: Option<Value>,
+        failure_rate: Option<Value>,
+    ) -> String {
         let whole = json!(Plan { version: SAVED_VERSION, tape: None, ..self.clone() });
         let Value::Object(mut patch) = diff(&defaults(), &whole) else { unreachable!("a struct") };
         patch.extend(test_options.map(|options| (TEST_OPTIONS.to_owned(), options)));
+        patch.extend(failure_rate.map(|rate| (super::FAILURE_RATE.to_owned(), rate)));
         let mut entries: Vec<(&String, &Value)> = patch.iter().collect();
         entries.sort_by_key(|(key, _)| {
             (FIRST.iter().position(|first| first == key).unwrap_or(FIRST.len()), *key)

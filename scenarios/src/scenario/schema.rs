@@ -52,8 +52,12 @@ pub(super) fn known_keys() -> Vec<KnownKey> {
     KnownKey::all(TOP_LEVEL, &keys()).into_iter().chain(of_faults).chain(kinds).collect()
 }
 
-/// Returns the schema as JSON text.
+/// Returns the schema of scenario files as JSON text.
 pub fn schema() -> String {
+    printed(&of_scenario())
+}
+
+pub(crate) fn of_scenario() -> Json {
     let seeds = json!({
         "type": "array",
         "items": { "type": "integer", "minimum": 0 },
@@ -76,8 +80,12 @@ pub fn schema() -> String {
     schema["anyOf"] = json!([{ "required": required }, { "required": ["extends"] }]);
     schema["title"] = "Mettle simulator scenario".into();
     schema["definitions"] = all.into();
+    schema
+}
+
+pub(crate) fn printed(schema: &Json) -> String {
     let mut text = String::new();
-    print(&schema, 0, 0, &mut text);
+    print(schema, 0, 0, &mut text);
     text.push('\n');
     text
 }

@@ -6,7 +6,7 @@ use super::{Context, Program, Role, limit, role_under, share_machine};
 use crate::error::LoadError;
 use crate::reader::Section;
 
-const KEYS: [&str; 7] = ["name", "run", "role", "target", "undo", "at_most", "within"];
+pub(super) const KEYS: [&str; 7] = ["name", "run", "role", "target", "undo", "at_most", "within"];
 
 /// A step of an operator, which a run takes as it does a fault.
 #[derive(Clone, Debug)]

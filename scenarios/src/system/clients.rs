@@ -10,7 +10,7 @@ use crate::reader::Section;
 use crate::time::{SECOND, parse_ns};
 
 const CUSTOM: &str = "custom";
-const MODELS: [&str; 12] = [
+pub(super) const MODELS: [&str; 12] = [
     "map",
     "register",
     "log",
@@ -24,7 +24,7 @@ const MODELS: [&str; 12] = [
     "kafka",
     CUSTOM,
 ];
-const KEYS: [&str; 11] = [
+pub(super) const KEYS: [&str; 11] = [
     "count",
     "model",
     "role",

@@ -4,6 +4,8 @@ mod action;
 mod clients;
 mod file_words;
 mod program;
+mod recognize;
+mod schema;
 mod text;
 
 use std::cell::RefCell;
@@ -26,6 +28,9 @@ pub use program::Program;
 pub use program::{Image, overlap_with_memory};
 pub use text::fill;
 
+pub use recognize::is_system_file;
+pub use schema::schema;
+
 /// Some of the keys that a system file has besides those of a scenario. [`keys`] has all.
 pub const KEYS: [&str; 12] = [
     "role",
@@ -41,6 +46,7 @@ pub const KEYS: [&str; 12] = [
     "recover_within",
     "stop_within",
 ];
+const ROLE_KEYS: [&str; 6] = ["name", "nodes", "joins_after", "after", "ready", "leader"];
 /// What `allow` may list.
 pub const WAIVERS: [&str; 6] = ["errors", "escapes", "exits", "hangs", "panics", "standbys"];
 /// The placeholders that differ between hosts.
@@ -68,8 +74,8 @@ pub struct SystemFile {
     pub allowed: Vec<String>,
     /// The names of the assertions that faults can wait for.
     pub probes: Vec<String>,
-    /// Whether a power loss keeps only what POSIX promises.
-    pub is_posix: bool,
+    /// The profile of the file system, which decides what a power loss keeps.
+    pub file_system: &'static str,
     /// The start of each run, in seconds since the Unix epoch.
     pub date: Option<u64>,
     /// The time that the system may need to serve again after a fault (ns).
@@ -258,9 +264,9 @@ impl SystemFile {
             faults: root.texts("faults")?.or(has_own_faults.then(Vec::new)),
             allowed: allowed(root)?,
             probes: root.texts("probes")?.unwrap_or_default(),
-            is_posix: root
-                .word("file_system", &[("journalled", false), ("posix", true)])?
-                .unwrap_or(false),
+            file_system: root
+                .word("file_system", &["journalled", "posix", "unordered"].map(|it| (it, it)))?
+                .unwrap_or("journalled"),
             date: date(root, context)?,
             recovery_ns: limit(root, "recover_within")?,
             stop_ns: limit(root, "stop_within")?,
@@ -308,8 +314,7 @@ fn role(
     program: ReadProgram<'_>,
     context: &Context,
 ) -> Result<Role, LoadError> {
-    let mut program =
-        program(table, &["name", "nodes", "joins_after", "after", "ready", "leader"])?;
+    let mut program = program(table, &ROLE_KEYS)?;
     let ready = table.section("ready", "`ready`")?.map(|ready| {
         let keys = ["port", "line", "command"];
         ready.only(&[&keys[..], &["on_node"]].concat())?;

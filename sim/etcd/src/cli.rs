@@ -11,11 +11,13 @@ use mettle_checker::build::Build;
 use mettle_reports::program;
 use mettle_scenarios::invocation;
 
-use mettle_sweep::flags::{MergeFlags, SweepFlags};
+use mettle_scenarios::system::is_system_file;
+use mettle_sweep::command::{FileKind, faults};
+use mettle_sweep::flags::{MergeFlags, ReportFlags, SaveFlags};
 
 use crate::args::{
-    CrashesArgs, ExportArgs, FaultsArgs, KnownArgs, ListArgs, NewArgs, PlanArgs, PlantedArgs,
-    RealArgs, ReplayArgs, RunArgs, SameArgs, SaveArgs, SearchArgs, ShrinkArgs, SweepArgs, WhyArgs,
+    ExportArgs, ListArgs, NewArgs, PlanArgs, PlantedArgs, RealArgs, ReplayArgs, RunArgs, SameArgs,
+    SearchArgs, ShrinkArgs, SweepArgs, VerifyArgs, WhyArgs,
 };
 use crate::console::{Console, warn};
 use crate::custom::Custom;
@@ -46,10 +48,8 @@ enum Command {
     Run(RunArgs),
     /// Run a scenario on real mettled or etcd processes, or check an existing cluster
     Real(RealArgs),
-    /// Run scenarios or plans over many seeds; report failures only
+    /// Run scenarios or plans with many seeds, and shrink the first failure
     Sweep(SweepArgs),
-    /// Cut the power at each disk operation of a scenario in turn, and again during the recovery
-    Crashes(CrashesArgs),
     /// Combine the checkpoint files of a sweep's shards
     Merge(MergeFlags),
     /// Check determinism: run each seed twice in different environments and compare event hashes
@@ -60,12 +60,14 @@ enum Command {
     Shrink(ShrinkArgs),
     /// Find when a report's failure became inevitable, and which faults caused it
     Why(WhyArgs),
+    /// Tell whether a change has fixed the failure of a report or a saved plan
+    Verify(VerifyArgs),
     /// Write the members' data directories as a report's run left them, for the server's own tools
     Export(ExportArgs),
     /// Save a report's plan for version control, with only the settings that differ from the defaults
-    Save(SaveArgs),
+    Save(SaveFlags),
     /// Print a draft of the entry that makes a report's failure a known one, for --known
-    Known(KnownArgs),
+    Known(ReportFlags),
     /// Check that each planted bug is caught, and that the same seeds pass without it
     Planted(PlantedArgs),
     /// Find which single kind of fault is enough to catch a planted bug
@@ -77,9 +79,15 @@ enum Command {
     /// Print the faults and scripted operations of a scenario and seed, without running it
     Plan(PlanArgs),
     /// List the kinds of fault that a scenario can inject
-    Faults(FaultsArgs),
-    /// Print the JSON Schema of scenario files, for editors
-    Schema,
+    Faults {
+        /// Show only this kind or family, with all its keys
+        fault: Option<String>,
+    },
+    /// Print the JSON Schema of a kind of file, for editors
+    Schema {
+        #[arg(default_value = "scenario")]
+        kind: FileKind,
+    },
     /// Internal: run one plan read from stdin
     #[command(hide = true)]
     Child(Box<child::ChildArgs>),
@@ -89,17 +97,23 @@ impl Command {
     /// Returns the program that makes the command's runs.
     fn program(&self) -> Result<Program, HarnessError> {
         match self {
-            Command::Run(RunArgs { executables, known, .. })
-            | Command::Sweep(SweepArgs { executables, flags: SweepFlags { known, .. }, .. }) => {
-                command::with_known(known.as_deref(), Program::testing(executables)?)
+            Command::Run(RunArgs { executables, flags, faults, .. }) => command::with_known(
+                flags.known.as_deref(),
+                Program::testing(executables)?.drawing(faults)?,
+            ),
+            Command::Sweep(SweepArgs { executables, flags, faults, .. }) => command::with_known(
+                flags.known.as_deref(),
+                Program::testing(executables)?.drawing(faults)?,
+            ),
+            Command::Plan(PlanArgs { executables, faults, .. }) => {
+                Program::testing(executables)?.drawing(faults)
             }
-            Command::Crashes(CrashesArgs { executables, .. })
-            | Command::Same(SameArgs { executables, .. })
+            Command::Same(SameArgs { executables, .. })
             | Command::Replay(ReplayArgs { executables, .. })
             | Command::Export(ExportArgs { executables, .. })
             | Command::Shrink(ShrinkArgs { executables, .. })
             | Command::Why(WhyArgs { executables, .. })
-            | Command::Plan(PlanArgs { executables, .. }) => Program::testing(executables),
+            | Command::Verify(VerifyArgs { executables, .. }) => Program::testing(executables),
             _ => Ok(Program::SIMULATOR),
         }
     }
@@ -139,7 +153,14 @@ fn parse(words: impl IntoIterator<Item = OsString>) -> Result<Cli, (u8, clap::Er
 
 fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
     let words: Vec<OsString> = words.into_iter().collect();
-    if let Some(error) = program::delegate(words.get(1..).unwrap_or_default()) {
+    let arguments = words.get(1..).unwrap_or_default();
+    let for_mettle =
+        arguments.iter().map(Path::new).find(|path| is_system_file(path)).map(|file| {
+            let command = mettle_sweep::command_line("mettle", arguments.iter().cloned());
+            format!("{} is a system file, and not a scenario\n  remedy: {command}", file.display())
+        });
+    if let Some(error) = for_mettle.or_else(|| program::delegate(invocation::command(), arguments))
+    {
         warn(&format!("error: {error}"));
         return EXIT_HARNESS;
     }
@@ -166,8 +187,8 @@ fn start(words: impl IntoIterator<Item = OsString>) -> u8 {
         | Command::List(_)
         | Command::New(_)
         | Command::Plan(_)
-        | Command::Faults(_)
-        | Command::Schema => Ok(()),
+        | Command::Faults { .. }
+        | Command::Schema { .. } => Ok(()),
         _ => simulated(cfg!(madsim)),
     };
     let end = surroundings.and_then(|()| cli.command.program()).and_then(|program| {
@@ -189,27 +210,32 @@ fn dispatch(command: Command, program: Program) -> Result<u8, HarnessError> {
         Command::Run(args) => command::run(&args, program),
         Command::Real(args) => command::real(&args),
         Command::Sweep(args) => command::sweep(&args, program),
-        Command::Crashes(args) => command::crashes(&args, program),
+        Command::Verify(args) => command::verify(&args, program),
         Command::Merge(args) => command::merge(&args),
         Command::Same(args) => command::same(&args, program),
         Command::Replay(args) => command::replay(&args, program),
         Command::Export(args) => command::export(&args, program),
         Command::Shrink(args) => command::shrink(&args, program),
         Command::Why(args) => command::why(&args, program),
-        Command::Save(args) => command::save(&args, Console::new(false)),
+        Command::Save(args) => command::save(&args).map(|text| print(&text)),
         Command::Known(args) => command::draft(&args, Console::new(false)),
         Command::Planted(args) => command::planted(&args),
         Command::Ablate(args) => command::ablate(&args),
         Command::List(args) => command::list(&args, Console::new(false)),
         Command::New(args) => command::new(&args, Console::new(false)),
-        Command::Plan(args) => command::plan(&args, program, Console::new(false)),
-        Command::Faults(args) => command::faults(&args, Console::new(false)),
-        Command::Schema => {
-            command::schema(Console::new(false));
-            Ok(0)
+        Command::Plan(args) => command::plan(&args, program).map(|text| print(&text)),
+        Command::Faults { fault } => {
+            faults::text(fault.as_deref()).map(|text| print(&text)).map_err(HarnessError::Usage)
         }
+        Command::Schema { kind } => Ok(print(&kind.schema())),
         Command::Child(args) => child::child(&args, &Custom::default()),
     }
+}
+
+/// Prints the result of a command, and returns its exit code.
+fn print(text: &str) -> u8 {
+    Console::new(false).text(text.trim_end());
+    0
 }
 
 /// Returns a "not simulated" error unless `on` is true.
@@ -251,7 +277,6 @@ mod tests {
             &["run", "x", "--nonsense"],
             &["sweep", "x", "--seeds", "5..5"],
             &["sweep", "x", "--seeds", "five"],
-            &["sweep", "x"],
             &["sweep", "x", "--seeds", "1..5", "--shard", "3/2"],
             &["sweep", "x", "--seeds", "1..5", "--same", "10"],
             &["same", "x"],

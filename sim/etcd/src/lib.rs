@@ -7,7 +7,7 @@ mod args;
 mod child;
 pub mod cli;
 mod command;
-mod console;
+
 mod custom;
 mod parent;
 mod planner;
@@ -23,6 +23,7 @@ pub use custom::Custom;
 pub use mettle_checker::history;
 pub use mettle_cluster::verdict::invariant;
 use mettle_cluster::{error, sabotage};
+use mettle_sweep::console;
 pub use simulation::{Failure, Simulation, Smallest, scenario};
 pub use system::System;
 

@@ -18,6 +18,8 @@ pub(crate) fn drawn(scenario: &Scenario, seed: u64) -> Option<String> {
 }
 
 #[cfg(test)]
+mod page_tests;
+#[cfg(test)]
 mod shipped;
 #[cfg(test)]
 mod tests;

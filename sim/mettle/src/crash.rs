@@ -44,8 +44,7 @@ pub(crate) fn last_before(
     finding: &Finding,
     node: Option<u32>,
 ) -> Option<usize> {
-    let mut subject = finding.reason.split([':', ';']).next()?.split(' ');
-    let named = subject.find_map(|word| word.strip_prefix('m')?.parse().ok());
+    let named = finding.nodes.first().copied();
     let earlier = crashes
         .iter()
         .enumerate()

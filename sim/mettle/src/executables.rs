@@ -108,13 +108,7 @@ impl Executables {
 
     pub(crate) fn note(&self) -> Option<Finding> {
         let reason = "this machine cannot hide its CPU from generated code, such as a JVM's: that may run differently on another";
-        (!self.hides_cpu_model).then(|| Finding {
-            verdict: Status::Unknown,
-            checker: CPU.to_owned(),
-            reason: reason.to_owned(),
-            at_ns: None,
-            records: Vec::new(),
-        })
+        (!self.hides_cpu_model).then(|| Finding::new(Status::Unknown, CPU, reason.to_owned()))
     }
 
     /// Lists the files whose contents a report has not recorded, if there are any.

@@ -1,10 +1,10 @@
 //! Gives a run's history the check that its model and its promises call for.
 
 use mettle_reports::timeline::FaultSpan;
-use mettle_reports::verdict::{Finding, Status};
+use mettle_reports::verdict::{Claim, Finding, Status};
 use mettle_workloads::{History, Moment, Promises, Verdict};
 
-use crate::check::{CONSISTENCY, LINEARIZABILITY, finding};
+use crate::check::{CONSISTENCY, ISOLATION, LINEARIZABILITY, finding};
 use crate::history::Impossible;
 use crate::models::{Crashes, Kind};
 use crate::run::Traffic;
@@ -22,6 +22,17 @@ pub(crate) fn name(system: &System) -> &'static str {
         return LINEARIZABILITY;
     }
     kind.standard().map_or(CONSISTENCY, mettle_workloads::Model::check_name)
+}
+
+/// Returns what a history of `ok` successful operations has established if it passes.
+pub(crate) fn claim(system: &System, ok: u64) -> Option<Claim> {
+    let (check, model) = (name(system), system.workload.kind().standard());
+    let property = match model {
+        _ if check == LINEARIZABILITY => "linearizable".to_owned(),
+        Some(model) => promises(system).claim(model),
+        None => "accepted by the test's own check".to_owned(),
+    };
+    Claim::of(ok, if check == ISOLATION { "transaction" } else { "operation" }, &property)
 }
 
 /// Returns the findings about a history, and the details of a check without a search.
@@ -45,6 +56,7 @@ pub(crate) fn check(
         let violation = verdict.violation.as_ref().map(|violation| {
             let ids = violation.evidence.iter().map(|id| *id as usize).collect();
             finding(name, Status::Broken, violation.reason.clone(), records, ids)
+                .named(&violation.anomaly)
         });
         let doubted = verdict.doubted.iter().map(|id| *id as usize).collect();
         let doubt =
@@ -60,6 +72,7 @@ pub(crate) fn check(
             // A search says where the history stops making sense, and this says what became of the values.
             let first = &mut findings[0];
             first.reason = format!("{}; {}", first.reason, violation.reason);
+            first.anomaly = Some(violation.anomaly);
             let cited = first.records.clone();
             first.records.extend(violation.evidence.iter().filter(|id| !cited.contains(id)));
         }

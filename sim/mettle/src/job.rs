@@ -1,5 +1,7 @@
 //! The protocol between a test and the child process that performs one run.
 
+use mettle_reports::excerpt::Excerpt;
+use mettle_world::trace::Window;
 use std::collections::BTreeSet;
 use std::io::{self, Read};
 use std::ops::Range;
@@ -10,7 +12,7 @@ use mettle_debugger::Request;
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::excerpt::Shapes;
 use mettle_reports::program::Program;
-use mettle_reports::verdict::{Finding, TimelineEvent, Verdict};
+use mettle_reports::verdict::{Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::system::Meanings;
@@ -88,6 +90,8 @@ pub(crate) struct Output {
     pub(crate) error_report: Option<PathBuf>,
     /// A time whose surrounding events are wanted (ns).
     pub(crate) around_ns: Option<u64>,
+    /// The events to list.
+    pub(crate) window: Option<Window>,
     /// Whether the stacks of a hang or a panic are wanted even without a report.
     pub(crate) has_stacks: bool,
     /// The directory to write the disk to, and the crash that the run must have repeated for that.
@@ -182,12 +186,12 @@ pub(crate) struct Judged {
     pub(crate) crashes: Vec<Crash>,
     /// The events just before and just after [`Output::around_ns`].
     pub(crate) events: [Vec<String>; 2],
-    /// The abridged stacks of a hang or a panic, if they were wanted, and the output of a program that has failed.
-    pub(crate) stacks: Vec<String>,
     /// Is present only if it or the stacks were wanted, because hashing takes time.
     pub(crate) executables: Option<Executables>,
-    /// The lines of the nodes' output that may explain the first finding.
-    pub(crate) excerpt: Vec<TimelineEvent>,
+    /// The output that may explain the first finding, and the abridged stacks of a hang or a panic if they were wanted.
+    pub(crate) excerpt: Excerpt,
+    /// The events that [`Output::window`] selects.
+    pub(crate) listing: Vec<String>,
     /// The kinds of line that the nodes have printed, if those were wanted.
     pub(crate) shapes: Shapes,
     /// The description of a run that has stopped at [`Observation::stop_ns`].

@@ -48,16 +48,11 @@ fn with_facts<T>(plan: &Plan, events: Events<'_>, work: impl FnOnce(Run<'_>) -> 
         |span: &FaultSpan| FaultSpan { end_ns: span.end_ns.or(Some(u64::MAX)), ..span.clone() };
     let faults = &events.faults.iter().map(lasting).collect::<Vec<_>>();
     let effective = faults.iter().filter(|span| events.effective.contains(&span.id));
-    let effects = effective.map(|span| (span.id, known::named_members(&span.target))).collect();
+    let effects = effective
+        .map(|span| (span.id, known::named_members(&span.target).into_iter().collect()))
+        .collect();
     let requests = Requests::default();
-    work(Run {
-        server: &Server::Other,
-        plan,
-        faults,
-        effects: &effects,
-        blamed: &|_| None,
-        requests,
-    })
+    work(Run { server: &Server::Other, plan, faults, effects: &effects, requests })
 }
 
 /// Returns the entry that makes a finding a known failure.

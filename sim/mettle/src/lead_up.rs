@@ -5,7 +5,7 @@ use std::ops::Range;
 use mettle_checker::display::count;
 use mettle_checker::display::row::Row;
 use mettle_checker::history::Outcome;
-use mettle_reports::summary::course;
+use mettle_reports::story::{Operation, course, leaders};
 use mettle_reports::verdict::{Finding, TimelineEvent};
 use mettle_scenarios::Plan;
 use mettle_scenarios::fault::{Fault, NetworkFault, Reset};
@@ -14,7 +14,7 @@ use mettle_world::disk::LossReport;
 
 use crate::history::line;
 use crate::holds;
-use crate::rules::{CONVERGE, NO_ERROR, NO_HANG};
+use crate::rules::{CONVERGE, HUNG_CALL, HUNG_OPEN, NO_ERROR, NO_HANG, OUTAGE};
 use crate::run::State;
 
 /// Maximum number of `buggify!` sites, of power losses, and of lines for each of those.
@@ -25,25 +25,39 @@ const SHOWN_CHANGES: usize = 6;
 /// A call may hang because of a hold that begins this long after it (ns).
 const HOLD_NS: u64 = SECOND / 20;
 
-/// Returns the faults, holds, exits and operations that led to a finding.
+/// Returns the faults, holds, exits and operations that led to a finding, or the few events of a pass.
 pub(crate) fn lead_up(
-    finding: &Finding,
+    finding: Option<&Finding>,
     plan: &Plan,
     state: &State,
     rows: &[Row],
 ) -> Vec<TimelineEvent> {
+    let operations = rows.iter().map(|row| Operation {
+        id: row.id,
+        call_ns: row.call,
+        is_request: true,
+        words: Box::new(move || line(row)),
+    });
+    let operations: Vec<_> = operations.collect();
+    let Some(finding) = finding else { return course(None, &state.timeline, &operations) };
     let evidence = finding.records.iter().map(|id| &rows[*id as usize]);
     let stall = stall(finding, state, rows);
     let silenced = silenced(finding, plan, state);
+    // The faults after a stall explain nothing, but a change of leader may be why it lasts.
+    let mut later = leaders(&state.timeline, finding.at_ns.unwrap_or(0));
+    later.retain(|event| stall.as_ref().is_some_and(|stall| stall.at_ns < event.at_ns));
+    later.truncate(SHOWN_CHANGES);
     let finding =
         &Finding { at_ns: stall.as_ref().map(|it| it.at_ns).or(finding.at_ns), ..finding.clone() };
-    let mut events = course(finding, &state.timeline, &[]);
+
+    let mut events = course(Some(finding), &state.timeline, &operations);
+    events.extend(later);
     events.extend(losses(finding, state));
     events.extend(silenced);
     let found_ns = finding.at_ns.unwrap_or(state.timeline.end_ns);
     let first_ns = evidence.clone().map(|row| row.call).fold(found_ns, u64::min);
     let last_ns = evidence.clone().filter_map(|row| row.returned).fold(found_ns, u64::max);
-    events.extend(evidence.map(operation));
+
     events.extend(holds::lead_up(&state.holds, first_ns..last_ns + HOLD_NS));
     let mut buggified = Vec::from_iter(&state.sites.buggified);
     buggified.sort_by_key(|(_, last)| *last);
@@ -52,7 +66,8 @@ pub(crate) fn lead_up(
         TimelineEvent { at_ns, words, record: None }
     }));
     if let Some(stall) = stall {
-        events.extend(last_success(rows, stall.at_ns).map(operation));
+        let is_new = |row: &&Row| events.iter().all(|event| event.record != Some(row.id));
+        events.extend(last_success(rows, stall.at_ns).filter(is_new).map(operation));
         events.push(stall);
     }
     events.sort_by_key(|event| event.at_ns);
@@ -117,10 +132,10 @@ fn last_success(rows: &[Row], until_ns: u64) -> Option<&Row> {
 
 /// Returns the moment at which work stopped, which may be long before a time limit expires.
 fn stall(finding: &Finding, state: &State, rows: &[Row]) -> Option<TimelineEvent> {
-    let (found_ns, reason) = (finding.at_ns?, &finding.reason);
+    let (found_ns, anomaly) = (finding.at_ns?, finding.anomaly.as_deref());
     let (at_ns, words) = match finding.checker.as_str() {
-        NO_HANG if reason.starts_with("`open`") => (found_ns, "no `open` returns from here on"),
-        NO_HANG if reason.starts_with("a call") => (found_ns, "the call that hangs begins"),
+        NO_HANG if anomaly == Some(HUNG_OPEN) => (found_ns, "no `open` returns from here on"),
+        NO_HANG if anomaly == Some(HUNG_CALL) => (found_ns, "the call that hangs begins"),
         NO_HANG => {
             let (first, _) = state.stacks.threads.first()?;
             let threads = state.stacks.threads.iter().filter(|(host, _)| host == first);
@@ -128,7 +143,7 @@ fn stall(finding: &Finding, state: &State, rows: &[Row]) -> Option<TimelineEvent
             (since_ns + SECOND < found_ns)
                 .then_some((since_ns, "the test's code waits from here on"))?
         }
-        CONVERGE if reason.starts_with("`open`") || reason.starts_with("a final operation") => {
+        CONVERGE if anomaly == Some(OUTAGE) => {
             let last_ns = last_success(rows, u64::MAX)?.returned?;
             let calls = rows.iter().filter(|it| it.outcome != Outcome::Ok).map(|it| it.call);
             let call_ns = calls.filter(|ns| last_ns <= *ns).min();

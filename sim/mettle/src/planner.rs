@@ -274,11 +274,6 @@ fn validate(plan: &Plan, system: &System) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns whether the plan enumerates a crash point itself.
-pub(crate) fn has_crash_point(plan: &Plan) -> bool {
-    plan.faults.iter().any(|it| matches!(it.fault, Fault::Process(ProcessFault::CrashPoint { .. })))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -57,3 +57,8 @@ pub(crate) fn add(total: &mut Tolerated, counters: &BTreeMap<String, u64>) {
         COUNTERS.map(|name| counters.get(name).copied().unwrap_or(0));
     total.add(used);
 }
+
+/// Returns the row of a verdict that says what the weaker promises have allowed, if anything.
+pub(crate) fn row(allowed: Tolerated) -> Option<mettle_page::verdict::Row> {
+    (allowed != Tolerated::default()).then(|| ("allowed", allowed.to_string()))
+}

@@ -1,5 +1,9 @@
 //! The child's side of a job: runs it, checks the history, and writes the verdict and the report.
 
+use crate::check::OF_HISTORY;
+use mettle_checker::history::Outcome;
+use mettle_sweep::command::verify::FailureRate;
+use mettle_world::member::Member;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
@@ -8,19 +12,19 @@ use std::time::Duration;
 
 use mettle_checker::display::row::Row;
 use mettle_checker::display::{cut, printable};
-use mettle_debugger::Target;
+
 use mettle_libc::{Escape, LogLine};
 use mettle_output::OutputKind;
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::commands::Commands;
-use mettle_reports::excerpt::{self, Shapes};
+use mettle_reports::excerpt::{self, Excerpt, Shapes};
 use mettle_reports::html::{Details, page_of_rows};
 use mettle_reports::program::{self, Program};
 use mettle_reports::timeline::{self, Annotation};
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 use mettle_world::host::Host;
-use mettle_world::trace::{Columns, Keep, Kind, Line, Topic, Trace};
+use mettle_world::trace::{Columns, Keep, Kind, Line, Topic, Trace, Window};
 
 use crate::executables::{self, Executables, file_policy};
 use crate::history::line;
@@ -80,8 +84,7 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         ended.state.timeline.log = log_text(&ended.log);
     }
     let log = &ended.state.timeline.log;
-    let excerpt =
-        excerpt::select(log, &verdict, ended.state.timeline.first_fault_ns(), &output.usual_lines);
+    let excerpt = quotes(&ended.state, &verdict, &rows, &output.usual_lines, stacks);
     let shapes = if output.has_shapes { Shapes::of(log) } else { Shapes::default() };
     let executables =
         if wants_stacks || output.has_executables { Executables::of_run()? } else { None };
@@ -100,7 +103,11 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
         holds,
         crashes: ended.state.crashes.all.clone(),
         events,
-        stacks,
+        listing: output
+            .window
+            .iter()
+            .flat_map(|window| listing(&lines, &ended.log, window))
+            .collect(),
         excerpt,
         shapes,
         still,
@@ -115,6 +122,24 @@ pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Ju
             .map_err(|error| format!("cannot write {}: {error}", directory.display()))?;
     }
     Ok(judged)
+}
+
+/// Selects what the verdict quotes. The stacks do not explain a wrong history.
+fn quotes(
+    state: &State,
+    verdict: &Verdict,
+    rows: &[Row],
+    usual: &Shapes,
+    stacks: Vec<String>,
+) -> Excerpt {
+    let successes =
+        rows.iter().filter(|row| row.outcome == Outcome::Ok).filter_map(|row| row.returned);
+    let routine_until_ns = state.timeline.routine_until_ns(successes.min());
+    let is_of_history = verdict.checker.as_deref().is_some_and(|check| OF_HISTORY.contains(&check));
+    Excerpt {
+        output: excerpt::select(&state.timeline.log, verdict, routine_until_ns, usual),
+        details: if is_of_history { Vec::new() } else { stacks },
+    }
 }
 
 /// Checks the history, and returns the verdict with the rows of the operations.
@@ -141,6 +166,8 @@ fn judge(
     ended.state.findings.extend(first);
     let mut verdict = verdict(&job.plan, system, ended, &rows, trace);
     known::settle(&system.rules, &job.plan, ended.state.events(), &mut verdict);
+    ended.state.timeline.lacks_terms = true;
+    verdict.tell(|finding| lead_up::lead_up(finding, &job.plan, &ended.state, &rows));
     (verdict, rows, checked)
 }
 
@@ -161,13 +188,9 @@ fn export(state: &State, output: &Output) -> Result<(), String> {
 fn report_crash(verdict: &Verdict, state: &State, directory: &Path) -> Vec<String> {
     let first =
         verdict.findings.first().filter(|finding| [NO_PANIC, NO_EXIT].contains(&&*finding.checker));
-    // Such a finding begins with its node.
     let node =
-        first.and_then(|finding| finding.reason.split([' ', ':']).next()?.parse::<Target>().ok());
-    mettle_debugger::report_crash(
-        node.map(|node| node.host()).or(first.and(state.quoted)),
-        directory,
-    )
+        first.and_then(|finding| finding.nodes.first()).map(|node| Host::Member(Member::of(*node)));
+    mettle_debugger::report_crash(node.or(first.and(state.quoted)), directory)
 }
 
 /// Fails if a run has left the simulation or has used it wrongly.
@@ -211,6 +234,7 @@ fn no_verdict(problem: String, log: &[LogLine], job: &Job, output: &Output) -> S
 /// Writes the first file of a report, by which the others are known to be Mettle's.
 fn begin(directory: &Path, plan: &Plan) -> std::io::Result<()> {
     mettle_output::report::check(directory)?;
+    FailureRate::forget(directory);
     mettle_output::write_with_parents(&directory.join("plan.json"), OutputKind::Plan, plan.print())
 }
 
@@ -256,9 +280,32 @@ fn around(lines: &[Line], at_ns: u64) -> [Vec<String>; 2] {
     [earlier, after.iter().filter_map(text).take(AROUND[1]).collect()]
 }
 
-pub(crate) fn command(verb: &str, directory: &Path) -> String {
-    let path = mettle_sweep::shell_word(&directory.to_string_lossy());
-    format!("{} {verb} {path}", tool())
+/// Formats the events and the lines of output that a window shows, in time order.
+fn listing(lines: &[Line], log: &[LogLine], window: &Window) -> Vec<String> {
+    let topic = |kind| match kind {
+        Kind::Net => Topic::Net,
+        Kind::Disk => Topic::Disk,
+        Kind::Client => Topic::Rpc,
+        Kind::Fault => Topic::Fault,
+        _ => Topic::Proc,
+    };
+    let events =
+        lines.iter().map(|it| (it.at_ns, it.member, topic(it.kind), it.detail.to_string()));
+    let output = log.iter().flat_map(|it| {
+        it.text.lines().map(|line| (it.at_ns, it.host.member(), Topic::Log, line.to_owned()))
+    });
+    let mut all: Vec<_> =
+        events.chain(output).filter(|it| window.shows(it.0, it.1, it.2)).collect();
+    all.sort_by_key(|it| it.0);
+    let format = |(at_ns, member, topic, text): (u64, Option<Member>, Topic, String)| {
+        let place = &member.map_or_else(|| "-".to_owned(), |it| it.to_string());
+        format!("{}{text}", Columns { at_ns, place, topic })
+    };
+    all.into_iter().map(format).collect()
+}
+
+pub(crate) fn command(verb: &str, path: &Path) -> String {
+    format!("{} {verb} {}", tool(), mettle_reports::commands::quoted(path))
 }
 
 /// Returns the command that the user runs.
@@ -270,14 +317,13 @@ pub(crate) fn export_command(directory: &Path) -> String {
     command("export", directory) + " crashed-disk"
 }
 
-/// Returns the commands for a report.
+/// Returns the commands for a report. A smallest run needs no `shrink`.
 pub(crate) fn commands(directory: &Path) -> Commands {
-    let command = |verb| command(verb, directory);
-    Commands {
-        again: command("replay"),
-        shrink: command("shrink"),
-        why: command("why"),
-        replay: command("replay"),
+    let all = Commands::of(tool(), directory);
+    if directory.ends_with(mettle_sweep::flags::SMALLEST) {
+        Commands { shrink: String::new(), ..all }
+    } else {
+        all
     }
 }
 
@@ -303,7 +349,7 @@ impl Report<'_> {
             annotations: holds::annotations(&state.holds),
             excerpt: self.judged.excerpt.clone(),
             cycle: self.checked.cycle(),
-            allowed: self.checked.tolerated.to_string(),
+            rows: promises::row(self.checked.tolerated).into_iter().collect(),
             ..Details::default()
         };
         for crash in &state.crashes.all {
@@ -361,6 +407,7 @@ impl Report<'_> {
             OutputKind::Verdict,
             verdict.print(),
         )?;
+        judged.excerpt.write(directory)?;
         write("log.txt", &state.timeline.log)?;
         write("trace.txt", &listing(&mut lines.iter().map(Line::to_string)))?;
         write("history.txt", &listing(&mut rows.iter().map(line)))?;

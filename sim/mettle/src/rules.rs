@@ -118,15 +118,25 @@ impl Default for Rules {
     }
 }
 
-/// Returns a violation of `check`. The shrinker preserves the first clause of `reason`.
+/// The anomalies that say more than their check does.
+pub(crate) const HUNG_CALL: &str = "hung call";
+pub(crate) const HUNG_OPEN: &str = "hung open";
+pub(crate) const CRASH_LOOP: &str = "crash loop";
+pub(crate) const OUTAGE: &str = "lasting outage";
+
 pub(crate) fn violation(check: &str, at_ns: u64, record: Option<usize>, reason: String) -> Finding {
-    let records = record.into_iter().map(|id| id as u64).collect();
+    let anomaly = match check {
+        NO_PANIC => Some("panic"),
+        NO_EXIT => Some("unexplained exit"),
+        NO_ERROR => Some("unexplained error"),
+        GRACEFUL_STOP => Some("failed stop"),
+        _ => None,
+    };
     Finding {
-        verdict: Status::Broken,
-        checker: check.to_owned(),
-        reason,
         at_ns: Some(at_ns),
-        records,
+        records: record.into_iter().map(|id| id as u64).collect(),
+        anomaly: anomaly.map(str::to_owned),
+        ..Finding::new(Status::Broken, check, reason)
     }
 }
 

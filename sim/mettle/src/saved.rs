@@ -1,5 +1,6 @@
 //! Saved plans: a plan in its short form, with the options that decide what its faults do.
 
+use mettle_sweep::command::verify::FailureRate;
 use std::path::Path;
 
 use mettle_scenarios::Plan;
@@ -38,9 +39,12 @@ impl Options {
     }
 }
 
-pub(crate) fn print(plan: &Plan, system: &System) -> String {
+pub(crate) fn print(plan: &Plan, system: &System, rate: Option<&FailureRate>) -> String {
     let options = Options::new(system.nodes().max(plan.members), &system.rules);
-    plan.print_saved_with(Some(serde_json::json!(options)))
+    plan.print_saved_with(
+        Some(serde_json::json!(options)),
+        rate.map(|rate| serde_json::json!(rate)),
+    )
 }
 
 /// Loads a saved plan or a report's `plan.json`, and applies its options to the system.

@@ -111,9 +111,13 @@ fn swarm_text(list: &str, members: u32) -> Result<String, String> {
     let (title, swarm) = match list {
         _ if kinds.is_empty() => ("No faults".to_owned(), ""),
         fault_list::DEFAULT => ("The default faults".to_owned(), &*swarm),
-        _ => {
-            (format!("Faults: {}", fault_list::words(list).collect::<Vec<_>>().join(", ")), &*swarm)
-        }
+        _ => (
+            format!(
+                "Faults: {}",
+                mettle_scenarios::fault::list::words(list).collect::<Vec<_>>().join(", ")
+            ),
+            &*swarm,
+        ),
     };
     // A single copy has no fault budget, so a fault that damages it would always be skipped.
     let unrestricted = members == 1
@@ -274,7 +278,9 @@ pub(crate) fn load(
     if let Some(swarm) = &mut scenario.swarm {
         swarm.only.iter().try_for_each(|word| require_supported(word))?;
         if swarm.only.is_empty() {
-            swarm.only = fault_list::words(fault_list::DEFAULT).map(str::to_owned).collect();
+            swarm.only = mettle_scenarios::fault::list::words(fault_list::DEFAULT)
+                .map(str::to_owned)
+                .collect();
         }
         // A short run needs timeouts that the scenario sets.
         swarm.short_permille = 0;

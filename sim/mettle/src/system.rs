@@ -88,6 +88,23 @@ impl System {
             .or(self.roles().last())
     }
 
+    /// Returns the name under which verdicts show a node: that of its role, with a number if the role has several nodes.
+    pub(crate) fn node_name(&self, member: Member) -> String {
+        let role = self.role_name(member);
+        let peers = self.members_of(Some(role));
+        let number = 1 + peers.iter().take_while(|peer| **peer != member).count();
+        // The name of a role must not be taken for that of another node.
+        let is_like_default =
+            role.strip_prefix('m').is_some_and(|rest| rest.bytes().all(|it| it.is_ascii_digit()));
+        match peers.len() {
+            _ if role == role::DEFAULT || is_like_default => member.to_string(),
+            1 => role.to_owned(),
+            _ if role.ends_with(|last: char| last.is_ascii_digit()) => format!("{role}-{number}"),
+            _ => format!("{role}{number}"),
+        }
+    }
+
+    /// Returns the name of a node's role.
     pub(crate) fn role_name(&self, member: Member) -> &'static str {
         self.role_of(member).map_or(role::DEFAULT, |role| role.name)
     }

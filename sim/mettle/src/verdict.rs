@@ -7,16 +7,15 @@ use mettle_checker::history::Outcome;
 use mettle_plans::planner::failed_syncs;
 use mettle_reports::timeline::Leadership;
 use mettle_reports::verdict::{
-    self, FaultCount, Finding, LEADER_CHANGES, NOT_CHECKED, Operations, Status, Verdict,
+    self, Claim, FaultCount, Finding, LEADER_CHANGES, NOT_CHECKED, Operations, Status, Verdict,
 };
 use mettle_scenarios::Plan;
 use mettle_world::member::Member;
 use mettle_world::trace::{Keep, Kind, Trace};
 
-use crate::FileSystem;
 use crate::history_check;
 use crate::holds;
-use crate::lead_up::lead_up;
+
 use crate::planned_actions::name_of;
 use crate::requested;
 use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS};
@@ -73,7 +72,6 @@ pub(crate) fn verdict(
     {
         finding.reason = with_keys(&finding.reason);
     }
-    let first = findings.first();
     let examined = [
         (history_check::name(system), operations.ok),
         (NO_PANIC, totals.threads),
@@ -82,23 +80,19 @@ pub(crate) fn verdict(
         (NO_EXIT, u64::from(plan.members) + state.restarts),
         (CONVERGE, u64::from(!state.waived.contains_key(CONVERGE))),
     ];
-    let plan_hash = Trace::new(Keep::Nothing);
-    plan_hash.record(
-        0,
-        None,
-        Kind::Note,
-        format_args!("{}", Plan { tape: None, ..plan.clone() }.print()),
-    );
-    Verdict {
+    let mut verdict = Verdict {
         version: verdict::VERSION,
         scenario: plan.scenario.clone(),
         seed: plan.seed,
         plants: Vec::new(),
-        verdict: first.map_or(Status::Pass, |finding| finding.verdict),
-        checker: first.map(|finding| finding.checker.clone()),
-        check: first.map(|finding| finding.checker.clone()),
-        reason: first.map(|finding| finding.reason.clone()),
-        course: first.map_or_else(Vec::new, |finding| lead_up(finding, plan, state, rows)),
+        verdict: Status::Pass,
+        checker: None,
+        check: None,
+        reason: None,
+        course: Vec::new(),
+        other_courses: BTreeMap::new(),
+        claims: claims(system, state, operations.ok),
+        nodes: Member::all(plan.members).map(|member| system.node_name(member)).collect(),
         sim_seconds: state.timeline.end_ns as f64 / 1e9,
         operations,
         traffic: BTreeMap::new(),
@@ -112,9 +106,9 @@ pub(crate) fn verdict(
         seen: counters(plan, system, ended),
         leaders: state.timeline.leaders.len() as u64,
         trace_hash: format!("{:032x}", trace.hash()),
-        plan_hash: format!("{:032x}", plan_hash.hash()),
+        plan_hash: plan_hash(plan),
         system: Some(match system.rules.file_system {
-            FileSystem::Posix => "a test program".to_owned(),
+            crate::FileSystem::Posix => "a test program".to_owned(),
             other => format!("a test program on a {other} file system"),
         }),
         build: None,
@@ -122,7 +116,28 @@ pub(crate) fn verdict(
         directed_tests: Vec::new(),
         exempt_permille: None,
         findings,
-    }
+    };
+    verdict.conclude();
+    verdict
+}
+
+fn claims(system: &System, state: &State, ok: u64) -> Vec<Claim> {
+    let own_checks = OWN_CHECKS.iter().filter_map(|check| state.checks.get(check)).sum();
+    history_check::claim(system, ok)
+        .into_iter()
+        .chain(Claim::of(own_checks, "own check", "satisfied"))
+        .collect()
+}
+
+fn plan_hash(plan: &Plan) -> String {
+    let trace = Trace::new(Keep::Nothing);
+    trace.record(
+        0,
+        None,
+        Kind::Note,
+        format_args!("{}", Plan { tape: None, ..plan.clone() }.print()),
+    );
+    format!("{:032x}", trace.hash())
 }
 
 /// Returns a finding if the run would pass only because it checked nothing.
@@ -222,13 +237,7 @@ fn notes(system: &System, Ended { state, totals, .. }: &Ended) -> Vec<Finding> {
 }
 
 fn inconclusive(checker: &str, reason: String) -> Finding {
-    Finding {
-        verdict: Status::Unknown,
-        checker: checker.to_owned(),
-        reason,
-        at_ns: None,
-        records: Vec::new(),
-    }
+    Finding::new(Status::Unknown, checker, reason)
 }
 
 /// Returns a finding if the run did less than the scenario's `[floor]` asks for.

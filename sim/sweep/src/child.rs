@@ -11,7 +11,9 @@ use mettle_checker::display::printable;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::Interrupt;
+pub use mettle_reports::summary::Cost;
+
+use crate::interrupt;
 
 /// Begins a line of a child's stderr that the user should see while it runs.
 pub const NOTICE: &str = "mettle-notice ";
@@ -37,18 +39,7 @@ pub struct Forward {
     /// Receives each line of the child's stderr, which is then not captured.
     pub stderr: Option<fn(&str)>,
     /// An interrupt to send as SIGTERM, for a child that must clean up before it exits.
-    pub interrupt: Option<Interrupt>,
-}
-
-/// Resource usage of a child process.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Cost {
-    /// Wall-clock time, in seconds.
-    pub wall_seconds: f64,
-    /// User and system CPU time, in seconds.
-    pub cpu_seconds: f64,
-    /// Peak resident memory, in MB.
-    pub peak_mb: f64,
+    pub interrupt: bool,
 }
 
 /// Makes Linux send `signal` to the command's process when the thread that starts it ends, even by SIGKILL.
@@ -99,7 +90,8 @@ impl Drop for Group {
 pub fn run_attached(command: &mut Command, input: &[u8]) -> io::Result<(Output, Cost)> {
     // This thread also waits for the child, so it cannot end earlier than the process.
     end_with_parent(command, libc::SIGKILL);
-    run(command, input, &Forward::default())
+    // A run that begins after an interrupt writes the result so far.
+    run(command, input, &Forward { stderr: None, interrupt: !interrupt::is_set() })
 }
 
 /// Runs a command to its end.
@@ -119,10 +111,10 @@ pub fn run(command: &mut Command, input: &[u8], forward: &Forward) -> io::Result
         scope.spawn(move || stdin.write_all(input));
         let stderr = scope.spawn(|| read_stderr(errors, forward.stderr));
         let (running, ended) = mpsc::channel::<()>();
-        if let Some(interrupt) = &forward.interrupt {
+        if forward.interrupt {
             scope.spawn(move || {
                 while ended.recv_timeout(INTERRUPT_POLL) == Err(RecvTimeoutError::Timeout) {
-                    if interrupt.is_set() {
+                    if interrupt::is_set() {
                         // The child has not been reaped, so its pid cannot have been reused.
                         let _ = kill(pid, Signal::SIGTERM);
                         return;

@@ -1,42 +1,39 @@
-//! Ctrl-C and SIGTERM handling: the first signal requests a graceful stop, and the second exits at once.
+//! Ends a long command early. The first Ctrl-C or SIGTERM requests a graceful stop, and the second exits at once.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock, OnceLock};
 
-/// A flag that is set by the first Ctrl-C or SIGTERM. The default one is never set.
-#[derive(Clone, Debug, Default)]
-pub struct Interrupt(Arc<AtomicBool>);
+use nix::sys::signal::{SigSet, Signal};
+use signal_hook::flag;
 
-impl Interrupt {
-    /// Returns the process-wide flag. The first call installs the signal handlers.
-    #[cfg(feature = "signal-hook")]
-    pub fn install() -> std::io::Result<Interrupt> {
-        use nix::sys::signal::{SigSet, Signal};
-        use signal_hook::flag;
+/// Exit code after a second signal: 128 + SIGINT, as in shells.
+const INTERRUPTED: i32 = 130;
 
-        /// Exit code after a second signal: 128 + SIGINT, as in shells.
-        const INTERRUPTED: i32 = 130;
-        static INSTALLED: std::sync::Mutex<Option<Interrupt>> = std::sync::Mutex::new(None);
+static REQUESTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 
-        let mut installed = INSTALLED.lock().expect("signal registration does not panic");
-        if let Some(interrupt) = &*installed {
-            return Ok(interrupt.clone());
-        }
-        let requested = Arc::new(AtomicBool::new(false));
+/// Installs the signal handlers, once.
+pub fn install() {
+    static INSTALLED: OnceLock<()> = OnceLock::new();
+    let register = || -> std::io::Result<()> {
         // Block the signals meanwhile: one that arrives during registration would be caught and lost.
         let signals: SigSet = [Signal::SIGINT, Signal::SIGTERM].into_iter().collect();
         signals.thread_block()?;
         for signal in [libc::SIGINT, libc::SIGTERM] {
             // Order matters: the shutdown handler runs first, so it sees the flag set only on the second signal.
-            flag::register_conditional_shutdown(signal, INTERRUPTED, requested.clone())?;
-            flag::register(signal, requested.clone())?;
+            flag::register_conditional_shutdown(signal, INTERRUPTED, REQUESTED.clone())?;
+            flag::register(signal, REQUESTED.clone())?;
         }
-        signals.thread_unblock()?;
-        Ok(installed.insert(Interrupt(requested)).clone())
-    }
+        Ok(signals.thread_unblock()?)
+    };
+    INSTALLED.get_or_init(|| register().expect("both signals can be handled"));
+}
 
-    /// Returns whether a stop was requested.
-    pub fn is_set(&self) -> bool {
-        self.0.load(Ordering::Relaxed)
-    }
+/// Requests a stop, as a signal does.
+pub(crate) fn request() {
+    REQUESTED.store(true, Ordering::Relaxed);
+}
+
+/// Returns whether a stop was requested.
+pub fn is_set() -> bool {
+    REQUESTED.load(Ordering::Relaxed)
 }

@@ -20,7 +20,8 @@ impl Junit {
     /// Adds the case of a run.
     pub(crate) fn add(&mut self, run: &RunRecord) {
         let status = run.finding().map_or(Status::Pass, |(verdict, finding)| {
-            let text = format!("{}\n{}", finding.reason, run.annotated_repro());
+            let text =
+                format!("{}\n\n{}", finding.reason.lines().next().unwrap_or_default(), run.view());
             let problem = Problem { kind: finding.checker, text };
             if verdict == "error" { Status::Error(problem) } else { Status::Failure(problem) }
         });
@@ -83,8 +84,12 @@ mod tests {
                 <properties><property name="build" value="0.1.0 (unknown commit, unknown compiler)"/></properties>
                 <testcase classname="test/x" name="seed 7" time="0.250">
                   <error type="harness" message="a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u001b[0m">a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u001b[0m
-            more
-            cargo sim run 'x&gt;y'</error>
+
+            ERROR  test/x  seed 7
+              a &lt; b &amp;&amp; &quot;c&quot; ]]&gt;\u001b[0m
+              more
+
+              next         cargo sim run 'x&gt;y'</error>
                 </testcase>
               </testsuite>
             </testsuites>

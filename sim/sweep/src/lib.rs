@@ -1,5 +1,7 @@
-//! Runs many simulations in child processes, and collects their results. This crate exists only for `cargo sim`, the
-//! `mettle` crate and `cargo ci`.
+//! The parts of the command line that both harnesses share. This crate exists only for `mettle-sim`, the `mettle` crate
+//! and `cargo ci`.
+//!
+//! [`flags`] has each option once, [`console`] prints, and [`command`] has the commands that need no harness of their own.
 //!
 //! The [`driver`] is the `sweep` command of both harnesses, and [`nightly`] its record of earlier nights. Below them, a
 //! [`Sweep`] starts runs on the [`pool`] until one of its [`Limits`] is reached. Each run is a [`child`] process.
@@ -8,11 +10,14 @@
 
 pub mod child;
 mod circumstances;
+pub mod command;
+pub mod console;
+mod crash_points;
 mod date;
 mod diff;
 pub mod driver;
 pub mod flags;
-mod interrupt;
+pub mod interrupt;
 mod junit;
 pub mod known;
 mod limits;
@@ -29,9 +34,10 @@ mod text;
 mod watch_responses;
 
 pub use circumstances::Circumstances;
+pub use crash_points::CrashPoints;
 pub use date::{Date, now_ms};
 pub use diff::first_difference;
-pub use interrupt::Interrupt;
+
 pub use limits::{Limit, Limits};
 pub use plan_size::PlanSize;
 pub use record::{Cause, FileHashes, Outcome, RunRecord, WrittenFaults};
@@ -40,4 +46,4 @@ pub use sample_rate::SampleRate;
 pub use seeds::Seeds;
 pub use shard::Shard;
 pub use sweep::{Order, Sweep};
-pub use text::{command_line, count, digest, relative_path, shell_word};
+pub use text::{command_line, count, digest, relative_path};

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::Interrupt;
+use crate::interrupt;
 
 /// The reason to start no more runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum Limit {
 pub struct Limits {
     begun: Instant,
     time: Duration,
-    interrupt: Interrupt,
+
     failures: AtomicU64,
     max_failures: Option<u64>,
     /// A shorter time, which ends the search only once it has started this many runs.
@@ -36,18 +36,12 @@ impl Limits {
         Limits {
             begun: Instant::now(),
             time: time.into().unwrap_or(Duration::MAX),
-            interrupt: Interrupt::default(),
+
             failures: AtomicU64::new(0),
             max_failures: None,
             usual: None,
             started: AtomicU64::new(0),
         }
-    }
-
-    /// Also stops at an interrupt.
-    #[must_use]
-    pub fn with_interrupt(self, interrupt: Interrupt) -> Limits {
-        Limits { interrupt, ..self }
     }
 
     /// Also stops at this many failures.
@@ -85,14 +79,19 @@ impl Limits {
         self.time.saturating_sub(self.elapsed())
     }
 
+    /// Returns the time after which the search is expected to end, if it has one.
+    pub(crate) fn expected_time(&self) -> Option<Duration> {
+        self.usual.map(|(time, _)| time).or((self.time < Duration::MAX).then_some(self.time))
+    }
+
     /// Returns whether this share of the time has passed, or there was an interrupt.
     pub fn is_past(&self, share: f64) -> bool {
-        self.interrupt.is_set() || self.elapsed().as_secs_f64() >= self.time.as_secs_f64() * share
+        interrupt::is_set() || self.elapsed().as_secs_f64() >= self.time.as_secs_f64() * share
     }
 
     /// Returns the reason to start no more runs, if there is one.
     pub fn reached(&self) -> Option<Limit> {
-        let interrupt = self.interrupt.is_set().then_some(Limit::Interrupt);
+        let interrupt = interrupt::is_set().then_some(Limit::Interrupt);
         interrupt.or(self.failure_limit()).or(self.left().is_zero().then_some(Limit::Time))
     }
 

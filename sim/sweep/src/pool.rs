@@ -26,20 +26,22 @@ pub fn each<I, R: Send>(
     let (left, work) = (&left, &work);
     let next = &|| left.lock().expect("lock not poisoned").as_mut()?.next();
     std::thread::scope(|scope| {
-        // A rendezvous channel keeps the workers from running ahead of `done`, which may stop the pool.
+        // A worker waits until `done` has returned, which may stop the pool or make a run of its own.
         let (tx, rx) = mpsc::sync_channel(0);
         for _ in 0..jobs.clamp(1, most) {
             let tx = tx.clone();
             scope.spawn(move || {
                 while let Some((place, item)) = next() {
-                    if tx.send((place, work(item))).is_err() {
+                    let (handled, wait) = mpsc::channel::<()>();
+                    if tx.send((place, work(item), handled)).is_err() {
                         break;
                     }
+                    let _ = wait.recv();
                 }
             });
         }
         drop(tx);
-        for (place, result) in rx {
+        for (place, result, _handled) in rx {
             if !done(place, result) {
                 *left.lock().expect("lock not poisoned") = None;
             }
@@ -118,6 +120,17 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_job_starts_no_item_while_a_result_is_handled() {
+        let started = std::sync::atomic::AtomicUsize::new(0);
+        let work = |_| started.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
+        each(0..200, 1, work, |place, _| {
+            std::thread::yield_now();
+            assert_eq!(started.load(std::sync::atomic::Ordering::SeqCst), place + 1);
+            true
+        });
+    }
 
     #[test]
     fn the_first_result_is_that_of_the_first_item_even_if_it_ends_last() {

@@ -1,10 +1,15 @@
 //! The result of one run of a sweep, which is also one line of a checkpoint file.
 
+use mettle_page::verdict::VerdictView;
+use mettle_reports::excerpt::Excerpt;
 use std::collections::BTreeMap;
 
 use mettle_checker::build::Build;
 use mettle_reports::verdict::{Bucket, Finding, Status, Verdict};
 use serde::{Deserialize, Serialize};
+
+/// The label of the row that says where the power was cut.
+pub(crate) const CRASH_POINT: &str = "crash point";
 
 /// The hashes of real files, by a name that is the same in each copy of a project.
 pub type FileHashes = BTreeMap<String, String>;
@@ -41,6 +46,12 @@ pub struct RunRecord {
     /// The name of the run's crash point, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash_point: Option<String>,
+    /// That crash point in words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crash: Option<String>,
+    /// Whether the run ended before it reached its crash point.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_missed_crash: bool,
     /// The further runs of the same seed, each with another crash point.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<RunRecord>,
@@ -96,6 +107,8 @@ impl RunRecord {
             repro,
             cause: None,
             crash_point: None,
+            crash: None,
+            has_missed_crash: false,
             others: Vec::new(),
             written: None,
             files: FileHashes::new(),
@@ -109,20 +122,34 @@ impl RunRecord {
 
     /// Returns the verdict's name and the primary finding, or `None` if the run passed.
     pub fn finding(&self) -> Option<(&'static str, Finding)> {
-        let (name, status, checker, reason) = match &self.judged {
-            Outcome::Verdict(verdict) if verdict.verdict == Status::Pass => return None,
+        match &self.judged {
             Outcome::Verdict(verdict) => {
-                let (checker, reason) = (verdict.checker.clone(), verdict.reason.clone());
-                let (checker, reason) = (checker.unwrap_or_default(), reason.unwrap_or_default());
-                (verdict.verdict.name(), verdict.verdict, checker, reason)
+                Some((verdict.verdict.name(), verdict.findings.first()?.clone()))
             }
             Outcome::Error(error) => {
-                ("error", Status::Unknown, "harness".to_owned(), error.clone())
+                Some(("error", Finding::new(Status::Unknown, "harness", error.clone())))
             }
+        }
+    }
+
+    /// Returns the verdict as a reader sees it, without what only the report has.
+    pub(crate) fn view(&self) -> VerdictView {
+        let mut view = match &self.judged {
+            Outcome::Verdict(verdict) => {
+                mettle_reports::view::of(verdict, None, Excerpt::default())
+            }
+            Outcome::Error(error) => VerdictView {
+                verdict: "error",
+                details: error.lines().map(str::to_owned).collect(),
+                ..VerdictView::new(
+                    Status::Unknown,
+                    format!("{}  seed {}", self.scenario, self.seed),
+                )
+            },
         };
-        let finding =
-            Finding { verdict: status, checker, reason, at_ns: None, records: Vec::new() };
-        Some((name, finding))
+        view.rows.extend(self.crash.clone().map(|words| (CRASH_POINT, words)));
+        view.next = Some(self.annotated_repro());
+        view
     }
 
     /// Returns the command that reproduces the run, and the commit that it needs, if that is known.
@@ -130,17 +157,21 @@ impl RunRecord {
         let build = Build::current();
         if build.commit.is_some() { build.annotate(&self.repro) } else { self.repro.clone() }
     }
+}
 
-    /// Formats a failure as one line of progress output. Returns `None` if the run passed.
-    pub fn failure_line(&self) -> Option<String> {
-        let RunRecord { scenario, seed, .. } = self;
-        let (name, Finding { checker, reason, .. }) = self.finding()?;
-        let checker = mettle_scenarios::checks::id(&checker);
-        let brief = reason.lines().next().unwrap_or_default();
-        let report = self.report.as_ref();
-        let shown =
-            report.map_or_else(String::new, |folder| format!("; report {folder}/index.html"));
-        let repro = self.annotated_repro();
-        Some(format!("{name}: {scenario} seed {seed}: {checker}: {brief}{shown}; {repro}"))
-    }
+/// Returns the verdict of a run without operations, which fails `linearizability` unless it passes.
+#[cfg(test)]
+pub(crate) fn sample_verdict(status: Status) -> Verdict {
+    let json = serde_json::json!({
+        "version": 1, "scenario": "mine", "seed": 0, "plants": [], "verdict": "pass", "findings": [], "sim_seconds": 1.0,
+        "operations": { "ok": 0, "fail": 0, "unknown": 0 }, "faults": [], "probes": {}, "leaders": 0, "trace_hash": "1",
+        "plan_hash": "1",
+    });
+    let mut verdict: Verdict = serde_json::from_value(json).unwrap();
+    verdict.findings.extend(
+        (status != Status::Pass)
+            .then(|| Finding::new(status, "linearizability", "wrong".to_owned())),
+    );
+    verdict.conclude();
+    verdict
 }

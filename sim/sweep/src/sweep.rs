@@ -4,15 +4,12 @@ use crate::{Limit, Limits, pool};
 
 /// The order in which a sweep records its results.
 #[derive(Clone, Copy)]
-pub enum Order<'a> {
+pub enum Order {
     /// That of the runs, so that the outcome does not depend on the number of jobs. The runs that follow an error or
     /// the last allowed failure are discarded.
     Input,
     /// That of completion. Every run that was started is recorded.
-    Completion {
-        /// Called when a limit is reached, while the last runs may still be in progress.
-        on_limit: &'a dyn Fn(),
-    },
+    Completion,
 }
 
 /// How to make many runs.
@@ -21,7 +18,7 @@ pub struct Sweep<'a> {
     /// The number of parallel runs.
     pub jobs: usize,
     /// The order of the results.
-    pub order: Order<'a>,
+    pub order: Order,
     /// When to start no more runs.
     pub limits: &'a Limits,
 }
@@ -43,11 +40,7 @@ impl Sweep<'_> {
             match (result.map(&mut record), order) {
                 (Ok(Ok(has_failed)), _) => limits.add_failures(has_failed.into()),
                 (Ok(Err(error)), _) => end = Err(error),
-                (Err(limit), Order::Input) => end = Ok(Some(limit)),
-                (Err(limit), Order::Completion { on_limit }) if matches!(end, Ok(None)) => {
-                    on_limit();
-                    end = Ok(Some(limit));
-                }
+                (Err(limit), _) if matches!(end, Ok(None)) => end = Ok(Some(limit)),
                 (Err(_), _) => {}
             }
             if let (Order::Input, Ok(limit @ None)) = (order, &mut end) {
@@ -57,7 +50,7 @@ impl Sweep<'_> {
         };
         match order {
             Order::Input => pool::in_order(runs, jobs, work, Result::is_err, done),
-            Order::Completion { .. } => pool::each(runs, jobs, work, |_, result| done(result)),
+            Order::Completion => pool::each(runs, jobs, work, |_, result| done(result)),
         }
         end
     }
@@ -65,13 +58,13 @@ impl Sweep<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
+
     use std::time::Duration;
 
     use super::*;
 
     /// Sweeps seeds of which the odd ones fail, and 50 has an error. Returns the end, and the recorded seeds.
-    fn sweep(order: Order<'_>, limits: &Limits) -> (Result<Option<Limit>, u64>, Vec<u64>) {
+    fn sweep(order: Order, limits: &Limits) -> (Result<Option<Limit>, u64>, Vec<u64>) {
         let mut seeds = Vec::new();
         let record = |seed| {
             seeds.push(seed);
@@ -92,11 +85,10 @@ mod tests {
     }
 
     #[test]
-    fn an_unordered_sweep_announces_its_limit_once_and_leaves_no_gap() {
-        let calls = Cell::new(0);
-        let order = Order::Completion { on_limit: &|| calls.set(calls.get() + 1) };
-        let (end, mut seeds) = sweep(order, &Limits::start(None).with_max_failures(Some(2)));
-        assert_eq!((end, calls.get()), (Ok(Some(Limit::Failures(2))), 1));
+    fn an_unordered_sweep_leaves_no_gap() {
+        let (end, mut seeds) =
+            sweep(Order::Completion, &Limits::start(None).with_max_failures(Some(2)));
+        assert_eq!(end, Ok(Some(Limit::Failures(2))));
         seeds.sort_unstable();
         assert!(seeds.iter().copied().eq(0..seeds.len() as u64), "{seeds:?}");
     }

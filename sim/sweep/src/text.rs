@@ -1,5 +1,6 @@
 //! Formats numbers, paths and commands.
 
+use mettle_reports::commands::shell_word;
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
@@ -13,11 +14,6 @@ pub fn count(number: u64, noun: &str) -> String {
 /// Returns a hash as 32 hex digits.
 pub fn digest(bytes: &[u8]) -> String {
     format!("{:032x}", XxHash3_128::oneshot(bytes))
-}
-
-/// Quotes a word for the shell, if it needs that.
-pub fn shell_word(word: &str) -> String {
-    shlex::Quoter::new().allow_nul(true).quote(word).expect("only a NUL is an error").into_owned()
 }
 
 /// Returns a command that can be pasted into a shell.

@@ -94,13 +94,7 @@ mod tests {
         };
         let mut records: Vec<Record> = (0..).zip(script).map(&mut record).collect();
         records.push(Record::watch_response(on(cited[0], at_ms * MILLISECOND), notification));
-        let finding = Finding {
-            verdict: Status::Broken,
-            checker: String::new(),
-            reason: String::new(),
-            at_ns: None,
-            records: cited,
-        };
+        let finding = Finding { records: cited, ..Finding::new(Status::Broken, "", String::new()) };
         let requests = Requests { records: &records, ..Requests::default() };
         let mut tags = tags(requests, &finding).remove(0);
         assert!(tags.remove(REQUESTED_PROGRESS));

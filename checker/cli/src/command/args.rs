@@ -18,12 +18,12 @@ const AUTO: &str = "auto";
 
 /// Checks recorded histories: etcd's for its guarantees, and Jepsen's for linearizability or the isolation of transactions.
 ///
-/// Exit codes: 0 legal, 1 a guarantee is violated, 3 inconclusive ("unknown"), 4 usage or input error. With several
+/// Exit codes: 0 pass, 1 a guarantee is violated, 3 inconclusive ("unknown"), 4 usage or input error. With several
 /// files, the most severe result applies: 1, then 4, then 3.
 #[derive(Parser)]
 #[command(name = "mettle-check")]
 pub(crate) struct Args {
-    /// Files, `-` for standard input, or directories: reports of `cargo sim` or of etcd's robustness
+    /// Files, `-` for standard input, or directories: reports of `mettle` or of etcd's robustness
     /// tests, or Jepsen's store/. All histories below a directory are checked in turn
     #[arg(required = true, value_name = "HISTORY")]
     pub(crate) files: Vec<PathBuf>,
@@ -33,6 +33,9 @@ pub(crate) struct Args {
     /// For Jepsen-style logs: the model [default: cas-register, or kv for gets and puts]
     #[arg(long, value_enum)]
     model: Option<Model>,
+    /// The name under which the model was given.
+    #[arg(skip)]
+    pub(crate) model_name: Option<String>,
     /// For transactions and bank: the isolation level, such as read-committed, snapshot-isolation or serializable. The prefix
     /// strong-session- adds the order of each client, and strong- that of real time [default: strict-serializable]
     #[arg(long, value_name = "LEVEL")]
@@ -40,10 +43,10 @@ pub(crate) struct Args {
     /// For rw-register: what may be assumed about the versions of a key, beyond what the level implies
     #[arg(long, value_delimiter = ',', value_name = "RULE", value_parser = assumptions())]
     assume: Vec<Assumption>,
-    /// For map, log, set-full and counter: a read may miss the writes of this many milliseconds before it
+    /// For map, log, set and counter: a read may miss the writes of this many milliseconds before it
     #[arg(long, value_name = "MS")]
     stale_reads_ms: Option<u64>,
-    /// For those and total-queue: a kill may lose the writes of this many milliseconds before it
+    /// For those and queue: a kill may lose the writes of this many milliseconds before it
     #[arg(long, value_name = "MS")]
     lost_writes_ms: Option<u64>,
     /// For bank: the sum of all balances [default: the one that most reads have]
@@ -138,6 +141,20 @@ impl Args {
     /// Returns the settings for reading Jepsen-style logs.
     pub(crate) fn settings(&self) -> Settings {
         Settings { model: self.model, initial: self.initial.clone(), fail: self.fail }
+    }
+
+    /// Returns the linearizable model that `--model` may also mean, and an unambiguous name of the chosen one.
+    pub(crate) fn stricter_model(&self) -> Option<(Model, &'static str)> {
+        // A linearizable object has no weaker promises, so with one the meaning is clear.
+        let name = self
+            .model_name
+            .as_deref()
+            .filter(|_| self.stale_reads_ms.or(self.lost_writes_ms).is_none())?;
+        match name {
+            "set" => Some((Model::LinearizableSet, "set-full")),
+            "queue" => Some((Model::FifoQueue, "total-queue")),
+            _ => None,
+        }
     }
 
     /// Returns what the recorded system promises.

@@ -1,5 +1,7 @@
 //! Reads and checks one history, and maps the result to an exit code.
 
+use mettle_check::log::Settings;
+use mettle_page::verdict::VerdictView;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -41,9 +43,39 @@ impl Exit {
 
 impl Checked {
     /// Reads and checks the history at `path`.
+    ///
+    /// `set` and `queue` are also the usual names of two linearizable objects. A history that passes only as the weaker
+    /// model gets no verdict until the user says which is meant.
     pub(crate) fn of(path: &Path, args: &Args, progress: &Progress) -> Self {
+        let checked = Checked::with(path, args, &args.settings(), progress);
+        let Some((stricter, own_name)) =
+            args.stricter_model().filter(|_| checked.exit() == Exit::Legal)
+        else {
+            return checked;
+        };
+        let Checked { file, outcome } = checked;
+        // One history at a time must fit into the memory limit.
+        drop(outcome);
+        let settings = Settings { model: Some(stricter), ..args.settings() };
+        let cause = if file == "-" {
+            "the name of the model has two meanings, and a stream can be checked for only one"
+                .to_owned()
+        } else if Checked::with(path, args, &settings, progress).exit() == Exit::Broken {
+            format!(
+                "the history passes if the order of elements does not matter, and fails as `{}`",
+                stricter.name()
+            )
+        } else {
+            return Checked::with(path, args, &args.settings(), progress);
+        };
+        let remedy =
+            format!("say which you mean: --model {own_name}, or --model {}", stricter.name());
+        Checked { outcome: Err(ReadError { file: file.clone(), line: None, cause, remedy }), file }
+    }
+
+    fn with(path: &Path, args: &Args, settings: &Settings, progress: &Progress) -> Self {
         progress.show("reading");
-        let input = import::open_with_context(path, args.format(), args.limits(), &args.settings());
+        let input = import::open_with_context(path, args.format(), args.limits(), settings);
         let input = input.and_then(|(mut input, context)| {
             if let Recording::Log(log) = &mut input {
                 log.promise(&args.promises()).map_err(|cause| ReadError {
@@ -72,6 +104,12 @@ impl Checked {
             (input, report)
         });
         Checked { file: path.display().to_string(), outcome }
+    }
+
+    /// Returns the verdict as a reader sees it, unless the file could not be read.
+    pub(crate) fn view(&self, args: &Args) -> Option<VerdictView> {
+        let (recording, examination) = self.outcome.as_ref().ok()?;
+        Some(mettle_check::view::of(&self.file, recording, examination, &args.promises()))
     }
 
     /// Returns the details of a workload's verdict.

@@ -51,7 +51,7 @@ pub(crate) fn follow(args: &Args) -> Exit {
         (Recording::Etcd { history, skipped: 0 }, report)
     });
     let judged = Checked { file, outcome };
-    print_result(args, &judged);
+    print_result(args, &judged, false);
     judged.exit()
 }
 

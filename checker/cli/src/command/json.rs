@@ -1,5 +1,6 @@
 //! `--json`: prints one line of JSON per history.
 
+use mettle_page::verdict::VerdictView;
 use std::collections::BTreeMap;
 
 use mettle_check::import::Recording;
@@ -51,7 +52,7 @@ struct Bad<'a> {
 }
 
 /// Returns the JSON line `{"file":…,"verdict":"legal",…}`. The verdict is `"error"` for an unreadable file.
-pub(crate) fn line(judged: &Checked) -> String {
+pub(crate) fn line(judged: &Checked, view: Option<&VerdictView>) -> String {
     let file = &judged.file[..];
     let build = Build::current();
     let json = match &judged.outcome {
@@ -60,7 +61,7 @@ pub(crate) fn line(judged: &Checked) -> String {
                 if let Recording::Log(log) = recording { Some(log.model.name()) } else { None };
             let (mut report, not_tested) = (report.clone(), judged.not_tested());
             report.checks.retain(|check| !not_tested.contains(&check.name));
-            serde_json::to_string(&Line {
+            serde_json::to_value(&Line {
                 file,
                 report,
                 not_tested,
@@ -79,12 +80,11 @@ pub(crate) fn line(judged: &Checked) -> String {
                 cause: &error.cause,
                 remedy: &error.remedy,
             };
-            serde_json::to_string(&ErrorLine { file, verdict: "error", error: bad, build })
+            serde_json::to_value(&ErrorLine { file, verdict: "error", error: bad, build })
         }
     };
-    let mut line = json.expect("a report serializes to JSON");
-    line.push('\n');
-    line
+    let own = json.expect("a report serializes to JSON");
+    view.map_or_else(|| own.to_string(), |view| view.json(&own).to_string())
 }
 
 fn workload(verdict: &mettle_workloads::Verdict) -> Value {

@@ -1,6 +1,6 @@
 //! The `mettle-check` command line.
 //!
-//! It parses [`args`], checks each history ([`checked`]), prints each result ([`terminal`] or [`json`]) and optionally
+//! It parses [`args`], checks each history ([`checked`]), prints each result (as text, or with [`json`]) and optionally
 //! writes a summary ([`junit`]). The other modes check a growing file ([`follow`]) or convert a history ([`export`]).
 
 mod args;
@@ -10,19 +10,17 @@ mod follow;
 mod json;
 mod junit;
 mod progress;
-mod terminal;
 
-use std::io::{self, Write};
+use std::io::{self, IsTerminal as _, Write};
 use std::path::Path;
 use std::process::ExitCode;
 
-use anstream::{AutoStream, ColorChoice};
-use anstyle::Style;
 use clap::{CommandFactory as _, FromArgMatches as _};
 use mettle_check::import;
 use mettle_checker::build::Build;
 use mettle_checker::display::printable;
 use mettle_output::OutputKind;
+use mettle_page::text::Layout;
 
 use args::Args;
 use checked::{Checked, Exit};
@@ -30,11 +28,20 @@ use export::ExportFormat;
 use junit::Junit;
 use progress::Progress;
 
+/// The width at which the text is wrapped in a terminal, in characters.
+const WIDTH: usize = 100;
+
 /// Runs the command line.
 pub(crate) fn run() -> ExitCode {
     mettle_build::this_build!().set_current();
-    let command = Args::command().version(&*Build::current().long().leak());
-    let args = match command.try_get_matches().and_then(|it| Args::from_arg_matches(&it)) {
+    let command = Args::command().bin_name(typed()).version(&*Build::current().long().leak());
+    let parse = |values: clap::ArgMatches| {
+        let name = values.get_raw("model").into_iter().flatten().next();
+        let mut args = Args::from_arg_matches(&values)?;
+        args.model_name = name.map(|name| name.to_string_lossy().into_owned());
+        Ok(args)
+    };
+    let args = match command.try_get_matches().and_then(parse) {
         Ok(args) => args,
         Err(error) => {
             let _ = error.print();
@@ -109,14 +116,17 @@ fn check_all(args: &Args) -> Exit {
         let progress = Progress::new(&name, place + 1, files.len());
         let judged = Checked::of(path, args, &progress);
         drop(progress);
-        print_result(args, &judged);
-        if let (Some(path), Ok((input, report))) = (&args.html, &judged.outcome) {
+        print_result(args, &judged, files.len() == 1);
+        if let (Some(path), Ok((input, report)), Some(view)) =
+            (&args.html, &judged.outcome, judged.view(args))
+        {
             let memory_bytes = args.options().memory_bytes;
             match mettle_check::page::of_examination(
                 &judged.file,
                 &command_line(),
                 input,
                 report,
+                view,
                 memory_bytes,
             ) {
                 Ok(page) => {
@@ -134,6 +144,15 @@ fn check_all(args: &Args) -> Exit {
     worst
 }
 
+/// Returns the command as the user typed it. `mettle` starts this program under the name `mettle check`.
+fn typed() -> &'static str {
+    if std::env::args_os().next().is_some_and(|name| name == "mettle check") {
+        "mettle check"
+    } else {
+        "mettle-check"
+    }
+}
+
 /// Returns this process's command line, quoted for a shell.
 fn command_line() -> String {
     let quoted = |word: String| {
@@ -145,23 +164,32 @@ fn command_line() -> String {
         }
     };
     let words = std::env::args_os().skip(1).map(|word| quoted(word.to_string_lossy().into_owned()));
-    std::iter::once("mettle-check".to_owned()).chain(words).collect::<Vec<_>>().join(" ")
+    std::iter::once(typed().to_owned()).chain(words).collect::<Vec<_>>().join(" ")
 }
 
 /// Prints the result for one history. Ignores a closed pipe, because the exit code also carries the verdict.
-fn print_result(args: &Args, judged: &Checked) {
+fn print_result(args: &Args, judged: &Checked, is_only: bool) {
     if let Err(error) = &judged.outcome {
         print_error(&error.to_string());
     }
-    let is_coloured = AutoStream::choice(&io::stdout()) != ColorChoice::Never;
-    let parts =
-        if args.json { vec![(Style::new(), json::line(judged))] } else { terminal::page(judged) };
-    let mut out = io::stdout().lock();
-    for (style, text) in parts {
-        let style = if is_coloured { style } else { Style::new() };
-        let _ = write!(out, "{style}{}{style:#}", printable(&text));
+    let mut view = judged.view(args);
+    if let Some(view) =
+        view.as_mut().filter(|it| !it.findings.is_empty() && args.html.is_none() && is_only)
+    {
+        view.next =
+            Some(format!("{} --html history.html", command_line())).filter(|_| judged.file != "-");
     }
-    let _ = out.flush();
+    let layout = Layout {
+        width: io::stdout().is_terminal().then_some(WIDTH),
+        is_styled: true,
+        is_verbose: false,
+    };
+    let text = if args.json {
+        Some(printable(&json::line(judged, view.as_ref())).into_owned())
+    } else {
+        view.map(|it| it.text(layout))
+    };
+    let _ = text.map(|text| writeln!(anstream::stdout(), "{text}"));
 }
 
 /// Reports a failure to write an output file, and returns the resulting exit status.
@@ -176,5 +204,5 @@ fn written(done: io::Result<()>) -> Exit {
 }
 
 fn print_error(what: &str) {
-    let _ = writeln!(io::stderr(), "mettle-check: {}", printable(what));
+    let _ = writeln!(io::stderr(), "{}: {}", typed(), printable(what));
 }

@@ -116,8 +116,8 @@ impl Log {
                 Operations::Register(all, initial)
             }
             Model::Mutex => Operations::Register(mutex::convert(&pairs), Some(mutex::FREE)),
-            Model::Set => Operations::Set(set::convert(&pairs, &mut values)?),
-            Model::Queue => Operations::Queue(queue::convert(&pairs, &mut values)?),
+            Model::LinearizableSet => Operations::Set(set::convert(&pairs, &mut values)?),
+            Model::FifoQueue => Operations::Queue(queue::convert(&pairs, &mut values)?),
             _ => unreachable!("a workload has its own reader"),
         };
         let is_register = matches!(operations, Operations::Register(..)) && model != Model::Mutex;

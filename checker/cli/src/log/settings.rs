@@ -28,18 +28,19 @@ pub enum Model {
     CasRegister,
     /// Registers by key, also with :get, :put and :append
     Kv,
-    /// :add and :read
-    Set,
+    /// :add and :read, as a linearizable object
+    LinearizableSet,
     /// :acquire and :release
     Mutex,
     /// First in, first out: :enqueue, :dequeue and :drain
-    Queue,
+    FifoQueue,
     /// Transactions of :append and :r steps
     ListAppend,
     /// Transactions of :w and :r steps
     RwRegister,
-    /// :add and :read, with a list of the lost and stale elements
-    SetFull,
+    /// :add and :read, with a list of the lost and stale elements; Jepsen's set-full
+    #[value(alias = "set-full")]
+    Set,
     /// :append and :read of one list
     Log,
     /// :write and :read of unique values, with a list of the lost and stale ones
@@ -48,10 +49,12 @@ pub enum Model {
     Counter,
     /// :transfer, and :read of all accounts
     Bank,
-    /// :enqueue, :dequeue and :drain, in any order
-    TotalQueue,
-    /// :acquire, which returns a fencing token, and :release
-    FencedLock,
+    /// :enqueue, :dequeue and :drain, in any order; Jepsen's total-queue
+    #[value(alias = "total-queue")]
+    Queue,
+    /// :acquire, which returns a fencing token, and :release; Jepsen's fenced-lock
+    #[value(alias = "fenced-lock")]
+    Lock,
     /// :send and :poll of logs with offsets
     Kafka,
 }
@@ -67,9 +70,9 @@ impl Model {
             Model::Register => &["read", "write", "delete"],
             Model::CasRegister => &["read", "write", "delete", "cas"],
             Model::Kv => &["get", "put", "append", "read", "write", "delete", "cas"],
-            Model::Set => &["add", "read", "final-read"],
+            Model::LinearizableSet => &["add", "read", "final-read"],
             Model::Mutex => &["acquire", "release"],
-            Model::Queue => &["enqueue", "dequeue", "drain"],
+            Model::FifoQueue => &["enqueue", "dequeue", "drain"],
             Model::Bank => &["transfer"],
             Model::Kafka => &["send", "poll", "assign", "subscribe"],
             // Only a function that suggests its model matters here.
@@ -83,18 +86,18 @@ impl Model {
             Model::Register
             | Model::CasRegister
             | Model::Kv
-            | Model::Set
+            | Model::LinearizableSet
             | Model::Mutex
-            | Model::Queue => return None,
+            | Model::FifoQueue => return None,
             Model::ListAppend => Workload::ListAppend,
             Model::RwRegister => Workload::RwRegister,
-            Model::SetFull => Workload::Set,
+            Model::Set => Workload::Set,
             Model::Log => Workload::Log,
             Model::Map => Workload::Map,
             Model::Counter => Workload::Counter,
             Model::Bank => Workload::Bank,
-            Model::TotalQueue => Workload::Queue,
-            Model::FencedLock => Workload::Lock,
+            Model::Queue => Workload::Queue,
+            Model::Lock => Workload::Lock,
             Model::Kafka => Workload::Kafka,
         })
     }

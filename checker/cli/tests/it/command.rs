@@ -56,7 +56,12 @@ fn legal_is_0() {
     );
     let (code, out, err) = mettle_check(&[&path]);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
-    assert!(out.contains(": legal\n") && out.contains(" revisions; "), "{out}");
+    assert!(
+        out.starts_with("PASS  ")
+            && out.contains(" are linearizable")
+            && out.contains(" revisions; "),
+        "{out}"
+    );
     let marked =
         [b"\xef\xbb\xbf", &std::fs::read(&path).expect("test file I/O succeeds")[..]].concat();
     assert_eq!(
@@ -98,9 +103,9 @@ fn verdict_colour_follows_the_environment() {
             .expect("valid UTF-8");
         out.lines().next().expect("the first line has the verdict").replace(&path, "")
     };
-    assert_eq!(first_line(&["CLICOLOR_FORCE"]), ": \x1b[1m\x1b[32mlegal\x1b[0m");
-    assert_eq!(first_line(&["CLICOLOR_FORCE", "NO_COLOR"]), ": legal");
-    assert_eq!(first_line(&[]), ": legal", "output to a pipe must have no colours");
+    assert_eq!(first_line(&["CLICOLOR_FORCE"]), "\x1b[1m\x1b[32mPASS\x1b[0m  ");
+    assert_eq!(first_line(&["CLICOLOR_FORCE", "NO_COLOR"]), "PASS  ");
+    assert_eq!(first_line(&[]), "PASS  ", "output to a pipe must have no colours");
 }
 
 #[test]
@@ -118,7 +123,7 @@ fn broken_is_1() {
     );
     let (code, out, _) = mettle_check(&[&path]);
     assert_eq!(code, 1, "{out}");
-    assert!(out.contains("(linearizability, revision "), "{out}");
+    assert!(out.contains(" (linearizability)\n") && out.contains("  revision     "), "{out}");
     assert!(
         out.contains("; write order not established; ") && !out.contains(" 0 revisions"),
         "{out}"
@@ -128,7 +133,7 @@ fn broken_is_1() {
     let (code, _, err) = mettle_check(&[&path, "--html", &html]);
     assert_eq!((code, err), (1, String::new()));
     let page = std::fs::read_to_string(&html).expect("the page was written");
-    assert!(page.starts_with("<!doctype html>") && page.contains("\"verdict\":\"broken\""));
+    assert!(page.starts_with("<!doctype html>") && page.contains("\"result\":\"broken\""));
     let (code, _, err) = mettle_check(&[&path, &path, "--html", &html]);
     assert_eq!((code, err.contains("--html accepts only one history")), (4, true), "{err}");
     let (code, _, err) = mettle_check(&[&path, "--html", "/no/such/folder/page.html"]);
@@ -208,7 +213,7 @@ fn standard_input_and_pipes() {
     for name in ["-", "/dev/stdin"] {
         let (code, out, err) = piped(&[name], &good);
         assert_eq!((code, err.as_str()), (0, ""), "{name}: {out}");
-        assert!(out.starts_with(&format!("{name}: legal\n")), "{out}");
+        assert!(out.starts_with(&format!("PASS  {name}\n")), "{out}");
         let (code, _, err) = piped(&[name], b"{\"version\":1}\n\nx\n");
         assert_eq!(code, 4, "{name}");
         assert!(err.contains(&format!("{name}:3: ")), "{err}");
@@ -243,7 +248,7 @@ fn a_check_without_a_case_is_not_tested() {
         ["checks", "not_tested"].map(|key| json[key].as_array().expect("a list"));
     assert!(checks.iter().all(|check| check["examined"] != 0), "{line}");
     assert!(untested.contains(&"watch.is_create".into()), "{line}");
-    assert!(text.contains("not tested: ") && text.contains("watch.is_create"), "{text}");
+    assert!(text.contains("not tested   ") && text.contains("watch.is_create"), "{text}");
     let xml = std::fs::read_to_string(xml).expect("test file I/O succeeds");
     assert_eq!(xml.matches("<skipped").count(), untested.len(), "{xml}");
 }
@@ -284,7 +289,7 @@ fn page_beyond_the_memory_limit_is_not_written() {
     let shown = page.display().to_string();
     let _ = std::fs::remove_file(&page);
     let (code, out, err) = mettle_check(&["--memory", "1", "--html", &shown, &path]);
-    assert!(code == 0 && out.contains(": legal\n"), "the verdict must be unaffected: {out}{err}");
+    assert!(code == 0 && out.starts_with("PASS  "), "the verdict must be unaffected: {out}{err}");
     assert!(err.contains("paged.html: not written: the page needs "), "{err}");
     assert!(!page.exists());
     let (_, needed) = err.split_once("--memory ").expect("the error suggests a limit");

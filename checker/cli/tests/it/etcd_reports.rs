@@ -80,7 +80,7 @@ fn an_absent_field_is_zero_where_the_report_has_that_field() {
 #[test]
 fn an_unknown_field_is_skipped_only_if_it_is_zero() {
     let zero = json!({ "Flag": false, "Name": "", "Count": 0, "List": null });
-    expect(&report("zero", |all, _| all[2]["Input"]["Range"]["Later"] = zero), &[], 0, "legal");
+    expect(&report("zero", |all, _| all[2]["Input"]["Range"]["Later"] = zero), &[], 0, "PASS");
     let set = report("set", |all, _| all[2]["Input"]["Range"]["CountOnly"] = json!(true));
     expect(&set, &[], 4, "operations.json:3: unknown field `CountOnly` is set");
 }
@@ -102,7 +102,9 @@ fn reports_below_one_directory_are_checked_in_turn() {
     let second = report("results/TestB/2", |all, _| all[2]["Output"]["Range"]["Count"] = json!(2));
     let (code, text) = run(second.ancestors().nth(2).expect("the report is under `results`"), &[]);
     assert!(
-        code == 1 && text.contains("TestA/1: legal") && text.contains("TestB/2: broken"),
+        code == 1
+            && text.lines().any(|it| it.starts_with("PASS") && it.contains("TestA/1"))
+            && text.split("BROKEN").nth(1).is_some_and(|it| it.contains("TestB/2")),
         "{text}"
     );
 }
@@ -143,12 +145,12 @@ fn a_read_of_keys_only_may_omit_the_lease_in_etcd_3_7() {
         expect_of("keys-only", &history(options, lease), &["--server-release=3.7.1"], code, "");
     }
     let cases: [(&[&str], i32, &str); 6] = [
-        (&["--server-release=3.7"], 0, "excused: keys_only_lease ×1"),
+        (&["--server-release=3.7"], 0, "excused      keys_only_lease ×1"),
         (&["--server-release=3.7", "--json"], 0, r#""excuses":{"keys_only_lease":1}"#),
         (&["--server-release=3.7", "--follow", "--until-end"], 0, "keys_only_lease ×1"),
         (&["--server-release=3.6.14"], 1, "lease"),
         (&["--server-release=new"], 4, "expected a version"),
-        (&[], 0, "excused: keys_only_lease ×1"),
+        (&[], 0, "excused      keys_only_lease ×1"),
     ];
     for (flags, code, words) in cases {
         expect_of("keys-only", &history(keys_only, 0), flags, code, words);
@@ -160,7 +162,7 @@ fn an_export_meets_the_assumptions_of_etcds_validation() {
     let source = report("to-export", |_, _| {});
     let target = source.join("exported");
     expect(&source, &["--export", "etcd", target.to_str().expect("UTF-8")], 0, "");
-    expect(&target, &[], 0, "legal");
+    expect(&target, &[], 0, "PASS");
     let files = std::fs::read_dir(&target)
         .expect("test file I/O succeeds")
         .map(|it| it.expect("the directory can be listed").path().join("operations.json"));

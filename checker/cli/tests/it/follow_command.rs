@@ -102,7 +102,7 @@ fn violation_ends_the_command_before_the_recording_ends() {
     write(&mut file, &history, 0, 3_000);
     let (code, out, err) = ended(start(&[&name]));
     assert_eq!((code, err.as_str()), (1, ""), "{out}");
-    assert!(out.contains(": broken\n") && out.contains("never written"), "{out}");
+    assert!(out.starts_with("BROKEN") && out.contains("never written"), "{out}");
 }
 
 #[test]
@@ -115,7 +115,7 @@ fn a_pipe_ends_with_its_writer() {
     drop(pipe);
     let (code, out, err) = ended(child);
     assert_eq!((code, err.as_str()), (0, ""), "{out}");
-    assert!(out.starts_with("-: legal\n"), "{out}");
+    assert!(out.starts_with("PASS  -\n"), "{out}");
 }
 
 /// Sends SIGINT once the child has installed its handler. An earlier signal would kill it without a verdict.

@@ -129,7 +129,7 @@ fn knossos_registers_in_other_notations() {
             .contains("a list of operations follows")
     );
     let other = "{:process 0 :type :invoke :f :enqueue :value 1}";
-    assert!(rejection("queue.edn", other.as_bytes(), None).contains("pass --model queue"));
+    assert!(rejection("queue.edn", other.as_bytes(), None).contains("pass --model fifo-queue"));
 }
 
 #[test]

@@ -60,7 +60,7 @@ fn failed_and_skipped_entries_are_counted() {
     let text = sequential("write 1")
         + &edn("1 invoke write 2; 1 fail write 2; 2 info note nil; 3 invoke read nil");
     expect_of("counted", &text, &[], 0, "1 operations ok, 1 failed, 1 unknown, 1 skipped");
-    expect_of("counted", &text, &["--json"], 0, r#""skipped":1,"model":"cas-register","build":{"#);
+    expect_of("counted", &text, &["--json"], 0, r#""skipped":1,"#);
 }
 
 #[test]
@@ -78,10 +78,7 @@ fn every_run_in_a_store_is_checked_once() {
     std::os::unix::fs::symlink("2026-02", store.join("kv/latest"))
         .expect("the symlink can be created");
     let (code, text) = run(&store, &[]);
-    assert_eq!(
-        (code, text.matches(": legal").count(), text.matches(": broken").count()),
-        (1, 1, 1)
-    );
+    assert_eq!((code, text.matches("PASS  ").count(), text.matches("BROKEN: ").count()), (1, 1, 1));
     expect(&store.join("kv/latest"), &[], 1, "stale read");
     expect(&store, &["--html", "unwritten.html"], 4, "--html accepts only one history");
 }
@@ -93,7 +90,7 @@ fn unsupported_input_is_rejected_with_its_cause() {
         (sequential("txn [[:append 1 2]]"), "transactions (:f :txn) need a model"),
         (
             sequential("enqueue 1"),
-            "`:enqueue 1` is not an operation of the model cas-register; pass --model queue",
+            "`:enqueue 1` is not an operation of the model cas-register; pass --model fifo-queue",
         ),
         (two, ":8: the log contains a second test"),
         ("2026-08-01 some other log\n".to_owned(), "known formats are v1 ("),
@@ -133,7 +130,7 @@ fn the_page_shows_times_if_all_operations_have_them_on_one_clock() {
         let directory =
             directory("times", &[("history.edn", &timed.collect::<Vec<_>>().join("\n"))]);
         let page = directory.join("page.html");
-        expect(&directory, &["--html", page.to_str().expect("UTF-8")], 0, "legal");
+        expect(&directory, &["--html", page.to_str().expect("UTF-8")], 0, "PASS");
         std::fs::read_to_string(page).expect("test file I/O succeeds")
     };
     let timed = page(["1000", "3000", "8000", "7990"]);
@@ -176,7 +173,10 @@ fn long_keys_can_be_told_apart() {
     let directory = directory("keys", &[("history.ndjson", &text)]);
     let page = directory.join("page.html");
     let (_, shown) = run(&directory, &["--html", page.to_str().expect("UTF-8")]);
-    assert!(shown.contains("lost write: ") && shown.contains("/registry/pods/n…xxx"), "{shown}");
+    assert!(
+        shown.contains("BROKEN: lost write") && shown.contains("/registry/pods/n…xxx"),
+        "{shown}"
+    );
     for text in [shown, std::fs::read_to_string(page).expect("test file I/O succeeds")] {
         assert!(text.contains(&key("namespace-a")) && text.contains(&key("namespace-b")));
     }

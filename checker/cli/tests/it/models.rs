@@ -16,21 +16,21 @@ fn each_model_names_its_anomalies() {
         (
             "register",
             "write {:a [1 #{2 3}]}; read nil -> {:a (1 #{3 2})}; delete nil; read nil",
-            "legal",
+            "PASS",
         ),
-        ("register", "write [1 2]; read nil -> [1 2]; write 1.5; read nil -> 1.5", "legal"),
+        ("register", "write [1 2]; read nil -> [1 2]; write 1.5; read nil -> 1.5", "PASS"),
         ("register", "write 1; read nil -> \"1\"", "garbage read: read by c0 returned \"1\""),
         (
             "register",
             "write -1; write -2; read nil -> -1",
             "stale read: read by c0 returned -1, although it began after write -2",
         ),
-        ("cas-register", "cas [nil :a]; cas [:a nil]; read nil", "legal"),
+        ("cas-register", "cas [nil :a]; cas [:a nil]; read nil", "PASS"),
         ("cas-register", "write 1; cas [1 2]; cas [1 3]", "lost update"),
         (
             "cas-register",
             "write [0 [nil 3]] -> [0 [1 3]]; cas [0 [nil [3 4]]] -> [0 [2 [3 4]]]; read [1 [nil nil]]",
-            "legal",
+            "PASS",
         ),
         (
             "cas-register",
@@ -39,26 +39,38 @@ fn each_model_names_its_anomalies() {
         ),
         ("cas-register", "write [nil 3] -> [1 3]; write [nil 4] -> [1 4]", "lost write"),
         ("kv", "put [:a 1]; put [:b 2]; get [:a nil] -> [:a 2]", "garbage read: get of key :a"),
-        ("kv", "put [0 \"a\"]; append [0 \"b\"]; get [0 nil] -> [0 \"ab\"]", "legal"),
-        ("set", "add 1; add 2; read nil -> #{2 1}", "legal"),
-        ("set", "add 1; add 2; read nil -> [2]", "lost write"),
-        ("set", "add 1; read nil -> []; read nil -> [1]", "stale read"),
-        ("set", "add 1; read nil -> [1 9]", "garbage read"),
-        ("set", "add 1; add :a; read nil -> [:a 1 :a]", "read by c0 returned :a more than once"),
-        ("set", "add 1; add 1; read nil -> [1]", "legal"),
-        ("set", "add 1; add 2; read nil -> [2 2]", "lost write"),
-        ("mutex", "acquire nil; release nil; acquire nil", "legal"),
+        ("kv", "put [0 \"a\"]; append [0 \"b\"]; get [0 nil] -> [0 \"ab\"]", "PASS"),
+        ("linearizable-set", "add 1; add 2; read nil -> #{2 1}", "PASS"),
+        ("linearizable-set", "add 1; add 2; read nil -> [2]", "lost write"),
+        ("linearizable-set", "add 1; read nil -> []; read nil -> [1]", "stale read"),
+        ("linearizable-set", "add 1; read nil -> [1 9]", "garbage read"),
+        (
+            "linearizable-set",
+            "add 1; add :a; read nil -> [:a 1 :a]",
+            "read by c0 returned :a more than once",
+        ),
+        ("linearizable-set", "add 1; add 1; read nil -> [1]", "PASS"),
+        ("linearizable-set", "add 1; add 2; read nil -> [2 2]", "lost write"),
+        ("mutex", "acquire nil; release nil; acquire nil", "PASS"),
         ("mutex", "acquire nil; acquire nil", "two lock holders"),
-        ("queue", "enqueue 1; enqueue 2; dequeue nil -> 1; drain nil -> [2]; dequeue nil", "legal"),
-        ("queue", "enqueue 1; enqueue 2; dequeue nil -> 2; dequeue nil -> 1", "reordered dequeue"),
-        ("queue", "enqueue 1; dequeue nil -> 1; dequeue nil -> 1", "duplicate dequeue"),
-        ("queue", "enqueue 1; drain nil -> []", "lost write"),
+        (
+            "fifo-queue",
+            "enqueue 1; enqueue 2; dequeue nil -> 1; drain nil -> [2]; dequeue nil",
+            "PASS",
+        ),
+        (
+            "fifo-queue",
+            "enqueue 1; enqueue 2; dequeue nil -> 2; dequeue nil -> 1",
+            "reordered dequeue",
+        ),
+        ("fifo-queue", "enqueue 1; dequeue nil -> 1; dequeue nil -> 1", "duplicate dequeue"),
+        ("fifo-queue", "enqueue 1; drain nil -> []", "lost write"),
     ] {
         expect_of(
             "models",
             &sequential(operations),
             &["--model", model],
-            (words != "legal").into(),
+            (words != "PASS").into(),
             words,
         );
     }
@@ -71,7 +83,7 @@ fn a_long_queue_needs_little_memory() {
     };
     for end in [each("; dequeue nil -> N"), format!("; drain nil -> [{}]", each("N "))] {
         let text = sequential(&format!("dequeue nil{}{end}", each("; enqueue N")));
-        expect_of("long-queue", &text, &["--model", "queue", "--memory", "20"], 0, "legal");
+        expect_of("long-queue", &text, &["--model", "fifo-queue", "--memory", "20"], 0, "PASS");
     }
 }
 
@@ -82,13 +94,13 @@ fn every_broken_key_is_counted() {
     let log = |keys: std::ops::Range<u32>| {
         sequential(&(keys.map(stale).collect::<String>() + "write [99 1]; read [99 nil] -> [99 1]"))
     };
-    expect_of("broken-keys", &log(1..2), &[], 1, "; 1 of 2 keys is broken: 1 ");
-    expect_of("broken-keys", &log(1..4), &[], 1, "; 3 of 4 keys are broken: 1, 2, 3 ");
+    expect_of("broken-keys", &log(1..2), &[], 1, "; 1 of 2 keys is broken: 1\n");
+    expect_of("broken-keys", &log(1..4), &[], 1, "; 3 of 4 keys are broken: 1, 2, 3\n");
     expect_of("broken-keys", &log(10..35), &[], 1, "; 25 of 26 keys are broken: 10, 11,");
     expect_of("broken-keys", &log(10..35), &[], 1, "28, 29 and 5 more");
     let sets = sequential("add [1 1]; add [2 1]; read [2 nil] -> [2 []]");
     let both = "1 of 2 keys is broken: 2; 1 of 2 keys is undecided: 1";
-    expect_of("broken-keys", &sets, &["--model", "set"], 1, both);
+    expect_of("broken-keys", &sets, &["--model", "linearizable-set"], 1, both);
 }
 
 #[test]
@@ -103,30 +115,30 @@ fn writes_that_nothing_read_later_are_counted() {
         ("cas-register", sequential("write 1; cas [1 2]"), 1),
         ("cas-register", sequential("write [nil 3] -> [1 3]; write [nil 4] -> [2 4]"), 1),
         ("kv", sequential("get [0 nil]; put [0 \"a\"]; append [0 \"b\"]"), 2),
-        ("set", sequential("read nil -> []; add 1; add 2") + &failed_read, 2),
-        ("set", concurrent, 1),
-        ("set", sequential("add 1; read nil -> [1]"), 0),
+        ("linearizable-set", sequential("read nil -> []; add 1; add 2") + &failed_read, 2),
+        ("linearizable-set", concurrent, 1),
+        ("linearizable-set", sequential("add 1; read nil -> [1]"), 0),
         ("mutex", sequential("acquire nil; release nil"), 1),
-        ("queue", sequential("enqueue 1; enqueue 1; enqueue 2; dequeue nil -> 1"), 2),
-        ("queue", sequential("enqueue 1; dequeue nil -> 1"), 0),
+        ("fifo-queue", sequential("enqueue 1; enqueue 1; enqueue 2; dequeue nil -> 1"), 2),
+        ("fifo-queue", sequential("enqueue 1; dequeue nil -> 1"), 0),
     ] {
         let counts = if count > 0 { format!(r#""unread_write":{count}"#) } else { String::new() };
         let json = format!(r#""not_checked":{{{counts}}}"#);
         expect_of("unread", &text, &["--model", model, "--json"], 0, &json);
     }
-    expect_of("unread", &sequential("write 1"), &[], 0, "not checked: acknowledged writes");
+    expect_of("unread", &sequential("write 1"), &[], 0, "not checked  acknowledged writes");
 }
 
 #[test]
 fn a_register_can_start_at_a_value() {
     let text = sequential("read nil -> 0; write 5; write 0");
     expect_of("initial", &text, &[], 1, "if the register starts at 0, pass --initial 0");
-    expect_of("initial", &text, &["--initial", "0"], 0, "legal");
+    expect_of("initial", &text, &["--initial", "0"], 0, "PASS");
     expect_of("initial", &text, &["--initial", "-1"], 1, "garbage read");
     expect_of(
         "initial",
         &sequential("add 1"),
-        &["--model", "set", "--initial", "0"],
+        &["--model", "linearizable-set", "--initial", "0"],
         4,
         "only to plain registers",
     );
@@ -141,13 +153,13 @@ fn fail_has_one_meaning_in_all_formats() {
         expect_of("fail", text, &[], 0, "1 failed");
         expect_of("fail", text, &["--fail", "mismatch"], 1, "cas 1 to 2 by c1");
     }
-    expect_of("fail", &format!("{as_text}\t:node-down"), &["--fail", "mismatch"], 0, "legal");
+    expect_of("fail", &format!("{as_text}\t:node-down"), &["--fail", "mismatch"], 0, "PASS");
     expect_of(
         "fail",
         &format!("{as_text}\t:did-not-succeed"),
         &["--fail", "mismatch"],
         1,
-        "broken",
+        "BROKEN",
     );
 }
 
@@ -174,16 +186,20 @@ impl Reference {
         let (value, nil) = (operation.value.to_string(), || "nil".to_owned());
         let shown = |value: Option<u64>| value.map_or_else(nil, |value| value.to_string());
         match (model, operation.is_change) {
-            (Model::Set | Model::Queue, true) => {
+            (Model::LinearizableSet | Model::FifoQueue, true) => {
                 self.values.push_back(operation.value);
-                (if model == Model::Set { "add" } else { "enqueue" }, value.clone(), value)
+                (
+                    if model == Model::LinearizableSet { "add" } else { "enqueue" },
+                    value.clone(),
+                    value,
+                )
             }
-            (Model::Set, false) => (
+            (Model::LinearizableSet, false) => (
                 "read",
                 nil(),
                 format!("{:?}", self.values.iter().collect::<BTreeSet<_>>()).replace('{', "#{"),
             ),
-            (Model::Queue, false) => ("dequeue", nil(), shown(self.values.pop_front())),
+            (Model::FifoQueue, false) => ("dequeue", nil(), shown(self.values.pop_front())),
             (_, true) => {
                 (self.values, self.version) = ([operation.value].into(), self.version + 1);
                 ("write", format!("[nil {value}]"), format!("[{} {value}]", self.version))
@@ -233,7 +249,7 @@ fn random(model: Model, seed: u64) -> (Vec<(Operation, String)>, String) {
 
 #[test]
 fn verdicts_match_brute_force() {
-    for model in [Model::Set, Model::Queue, Model::Register] {
+    for model in [Model::LinearizableSet, Model::FifoQueue, Model::Register] {
         let mut legal = 0;
         for seed in 0..1_500 {
             let (operations, text) = random(model, seed);
@@ -243,7 +259,8 @@ fn verdicts_match_brute_force() {
                 .expect("the history parses");
             let is_legal = has_order(model, &Reference::default(), &operations);
             let is_read = operations.iter().any(|(it, _)| !it.is_change && it.returned.is_some());
-            let passed = if model == Model::Set && !is_read { "unknown" } else { "legal" };
+            let passed =
+                if model == Model::LinearizableSet && !is_read { "unknown" } else { "legal" };
             let verdict = mettle_check::check(&log, &Options::default()).verdict;
             assert_eq!(
                 verdict.name(),
@@ -254,4 +271,32 @@ fn verdicts_match_brute_force() {
         }
         assert!((150..1_400).contains(&legal), "{model:?}: {legal} are legal");
     }
+}
+
+#[test]
+fn a_name_with_two_meanings_gives_no_verdict_where_they_differ() {
+    let [ordered, reordered] = ["1; dequeue nil -> 2", "2; dequeue nil -> 1"].map(|rest| {
+        sequential(&format!("enqueue 1; enqueue 2; dequeue nil -> {rest}; drain nil -> []"))
+    });
+    expect_of("two-meanings", &ordered, &["--model", "queue"], 0, "PASS");
+    expect_of(
+        "two-meanings",
+        &reordered,
+        &["--model", "queue"],
+        4,
+        "--model total-queue, or --model fifo-queue",
+    );
+    expect_of("two-meanings", &reordered, &["--model", "total-queue"], 0, "(model queue)");
+    // Two reads during both adds see them in opposite orders.
+    let forked = edn(
+        "0 invoke add 1; 1 invoke add 2; 2 invoke read nil; 3 invoke read nil; 2 ok read [1]; 3 ok read [2]; \
+                      0 ok add 1; 1 ok add 2; 2 invoke read nil; 2 ok read [1 2]",
+    );
+    expect_of(
+        "two-meanings",
+        &forked,
+        &["--model", "set"],
+        4,
+        "--model set-full, or --model linearizable-set",
+    );
 }

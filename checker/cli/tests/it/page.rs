@@ -67,8 +67,8 @@ fn page_shows_the_finding_and_its_evidence() {
         assert!(!page.contains(outside), "{outside}");
     }
     let data = data(&page);
-    assert_eq!(data["findings"][0]["reason"], found.reason);
-    assert_eq!(data["findings"][0]["records"], serde_json::json!([3, 2]));
+    assert_eq!(data["view"]["findings"][0]["reason"], found.reason);
+    assert_eq!(data["view"]["findings"][0]["records"], serde_json::json!([3, 2]));
     assert_eq!(data["records"]["id"], serde_json::json!([1, 1, 1]));
     assert_eq!(data["records"]["words"][0], "put /a=</script>");
     assert_eq!(data["violation"], 24_000_000);

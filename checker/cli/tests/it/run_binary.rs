@@ -28,8 +28,11 @@ pub(crate) fn run(path: &Path, flags: &[&str]) -> (i32, String) {
 #[track_caller]
 pub(crate) fn expect(path: &Path, flags: &[&str], code: i32, words: &str) {
     let (found, text) = run(path, flags);
+    // The anomaly with which a message begins stands in the headline.
+    let is_told =
+        |(anomaly, rest)| text.starts_with(&format!("BROKEN: {anomaly} (")) && text.contains(rest);
     assert!(
-        found == code && text.contains(words),
+        found == code && (text.contains(words) || words.split_once(": ").is_some_and(is_told)),
         "expected exit code {code} and {words:?}, got {found}: {text}"
     );
 }

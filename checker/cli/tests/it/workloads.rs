@@ -11,7 +11,7 @@ fn write_skew() -> String {
 fn a_cycle_is_explained_at_the_levels_that_forbid_it() {
     let path = directory("skew", &[("history", &write_skew())]).join("history");
     let at = |level| ["--model", "list-append", "--isolation", level];
-    expect(&path, &at("snapshot-isolation"), 0, "legal");
+    expect(&path, &at("snapshot-isolation"), 0, "PASS");
     expect(&path, &at("serializable"), 1, "T1 is before T2, because T1 read []");
     expect(&path, &["--model", "list-append", "--json"], 1, r#""kind":"rw""#);
     expect(&path, &at("serialisable"), 4, "unknown isolation level");
@@ -23,7 +23,7 @@ fn an_assumption_applies_if_it_is_given_or_the_level_implies_it() {
     expect_of("assumed", &text, &["--model", "rw-register"], 1, "(stale read)");
     let flags =
         ["--model", "rw-register", "--isolation", "serializable", "--assume", "linearizable-keys"];
-    expect_of("assumed", &text, &flags[..4], 0, "legal");
+    expect_of("assumed", &text, &flags[..4], 0, "PASS");
     expect_of("assumed", &text, &flags, 1, "cyclic-versions");
     let flags = [&["--model", "list-append"], &flags[2..]].concat();
     expect_of("assumed", &text, &flags, 4, "--assume needs --model rw-register;");
@@ -36,7 +36,7 @@ fn a_transaction_may_have_any_name() {
          3 info write [[:w 4 1]]; \
          2 invoke read [[:r 3 nil] [:r 4 nil]]; 2 ok read [[:r 3 1] [:r 4 1]]");
     let flags = ["--model", "rw-register", "--assume", "empty-start"];
-    expect_of("named", &text, &flags, 0, "legal");
+    expect_of("named", &text, &flags, 0, "PASS");
     expect_of("named", &text.replace("[:r 3 1]", "[:r 3 nil]"), &flags, 1, "(stale read)");
 }
 
@@ -62,7 +62,7 @@ fn each_independent_key_is_checked_by_itself() {
             "[[:poll {0 [[0 2]]}]]",
         ),
     ] {
-        for (last, code, words) in [(right, 0, "legal"), (wrong, 1, "1 of 2 keys is broken: 8")] {
+        for (last, code, words) in [(right, 0, "PASS"), (wrong, 1, "1 of 2 keys is broken: 8")] {
             let of = |key, result| format!("{write}; {read} -> [K {result}]").replace('K', key);
             let text = sequential(&format!("{}; {}", of("7", right), of("8", last)));
             let (found, output) =
@@ -74,7 +74,7 @@ fn each_independent_key_is_checked_by_itself() {
     let set = |text, code, words| {
         expect_of("pairs", &sequential(text), &["--model", "set-full"], code, words);
     };
-    set("add [7 1]; read nil -> #{[7 1]}", 0, "legal");
+    set("add [7 1]; read nil -> #{[7 1]}", 0, "PASS");
     set("add [7 1]; add [8 1]; read [7 nil] -> [7 #{1}]", 3, "no read succeeded");
     set("read [7 nil] -> [7 #{}]; add 1", 4, "has no key");
     set("read [7 nil] -> [8 #{}]", 4, "lacks the key");
@@ -86,7 +86,7 @@ fn an_assign_keeps_the_position_unless_it_seeks() {
     let text = sequential(&format!("send [[:send 4 1]]; {poll}; assign [4 5]; {poll}"));
     expect_of("assign", &text, &["--model", "kafka"], 1, "out of order");
     let text = text.replace("[4 5]", "[4 5], :seek-to-beginning? true");
-    expect_of("assign", &text, &["--model", "kafka"], 0, "legal");
+    expect_of("assign", &text, &["--model", "kafka"], 0, "PASS");
 }
 
 #[test]
@@ -128,10 +128,10 @@ fn a_bank_has_jepsens_options() {
         + &sequential(&format!("{transfer}; read nil -> [9 0]"));
     for (text, flags, code, words) in [
         (&overdrawn, &[][..], 1, "a balance is negative"),
-        (&overdrawn, &["--negative-balances", "--total", "5"], 0, "legal"),
+        (&overdrawn, &["--negative-balances", "--total", "5"], 0, "PASS"),
         (&overdrawn, &["--negative-balances", "--total", "6"], 1, "5 instead of 6"),
         (&stale, &[], 1, "a transfer is lost"),
-        (&stale, &["--isolation", "snapshot-isolation"], 0, "not checked: transfers"),
+        (&stale, &["--isolation", "snapshot-isolation"], 0, "not checked  transfers"),
         (&reset, &[], 1, "a transfer is lost"),
     ] {
         expect_of("bank", text, &[&["--model", "bank"], flags].concat(), code, words);
@@ -158,9 +158,9 @@ fn only_a_fault_of_its_time_excuses_a_second_holder_of_a_lock() {
         nemesis.chain([1, 2].map(acquire)).collect::<String>()
     };
     for (fault, code, words) in [
-        ("start-partition", 0, "not checked: grants of a held lock"),
+        ("start-partition", 0, "not checked  grants of a held lock"),
         ("start-partition stop-partition", 1, "a lock has two holders"),
-        ("isolate", 0, "not checked: grants of a held lock"),
+        ("isolate", 0, "not checked  grants of a held lock"),
         ("isolate heal", 1, "a lock has two holders"),
     ] {
         expect_of("holders", &history(fault), &["--model", "fenced-lock"], code, words);

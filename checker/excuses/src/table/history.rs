@@ -36,7 +36,7 @@ excuses! {
     releases [Release(3, 0, 0)..Release::UNFIXED],
     test "sim/etcd/cluster/src/excuse/tests.rs" a_deviation_needs_a_release_that_has_it;
 
-    /// etcd does not sync the names of its first files. With `--strict-posix`, the simulator does that once.
+    /// etcd does not sync the names of its first files. Unless the file system is `journalled`, the simulator does that once.
     UNSYNCED_FIRST_FILES: "unsynced_first_files", Own, During, ["names of the first files"],
     releases [Release(3, 0, 0)..Release::UNFIXED],
     test "sim/etcd/cluster/src/excuse/tests.rs" only_etcd_may_leave_its_first_files_unsynced;

@@ -14,7 +14,7 @@ const TOPICS = {
 };
 const TRACKS_MAX = 4, TRACK_HEIGHT = 18;
 const isDenied = (note) => note.topic === "request" && /\bdenied\b/.test(note.text);
-const noteText = (note) => (note.member && !named(note.text).includes(note.member) ? `m${note.member}: ` : "") + note.text;
+const noteText = (note) => (note.member && !named(note.text).includes(note.member) ? `${nodeName(note.member)}: ` : "") + withNames(note.text);
 const noteLine = (note) => noteText(note) + (note.end - note.start > SECOND / 10 ? `, until ${clock(note.end)}` : "");
 
 /** One row per topic. Overlapping periods, such as two holders of a lock, get separate tracks. */

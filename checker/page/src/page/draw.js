@@ -241,7 +241,7 @@ function drawRole(now, row) {
   if (right < GUTTER || left > view.width) return;
   const { role, term, leader, life, overruled, end } = now;
   const lived = life ? ` · boot ${life}` : "";
-  const choices = [`${role} t${term}${lived}`, `t${term}${lived}`, `t${term}`];
+  const choices = run.is_own_model ? [role] : [`${role} t${term}${lived}`, `t${term}${lived}`, `t${term}`];
   if (role === "follower") {
     if (leader) choices.unshift(`follows m${leader} t${term}${lived}`);
     // Followers have no bar, so separate their terms with a line.
@@ -420,7 +420,7 @@ function drawNames() {
   if (rows.faults.some((row) => row.h)) text("faults", right, rows.faults[0].y + 9, ink.quiet, "right");
   rows.topics.forEach((row, at) => row.h && text(topicRows[at].name, right, row.y + 9, ink.quiet, "right"));
   pen.font = "600 " + FONT;
-  rows.members.forEach((row, at) => row.h && text("m" + members[at].number, right, row.y + row.h / 2, ink.ink, "right"));
+  rows.members.forEach((row, at) => row.h && text(nodeName(members[at].number), right, row.y + row.h / 2, ink.ink, "right"));
   pen.font = FONT;
   let above = null;
   lanes.forEach((lane, at) => {

@@ -36,7 +36,7 @@ function refreshLog() {
     && (!stretch || axis !== "time" || line.at >= view.from && line.at <= view.to)
     && (!text || `${line.room} ${line.words}`.toLowerCase().includes(text)));
   // The list opens at the events that led to the finding, and has room for the lines before them.
-  const since = run.excerpt[0]?.at_ns ?? run.course[0]?.at_ns ?? RUN.violation ?? 0;
+  const since = VIEW.output[0]?.at_ns ?? run.course[0]?.at_ns ?? RUN.violation ?? 0;
   const opening = lines.filter((line) => line.at < since).length;
   const first = Math.max(0, Math.min(opening - LOG_BEFORE, lines.length - LOG_MOST));
   logView.list.replaceChildren(...lines.slice(first, first + LOG_MOST).map((line) => {

@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde_json::ser::{CharEscape, CompactFormatter, Formatter, Serializer};
 
 use crate::scene::Scene;
+use crate::verdict::VerdictView;
 
 const FRAME: &str = include_str!("page.html");
 const STYLE: &str = include_str!("page.css");
@@ -34,24 +35,19 @@ const SCRIPTS: [&str; 15] = [
 ];
 
 /// The data of an HTML page. A simulator run fills all fields; a standalone history leaves `run` empty.
-#[derive(Debug, Default, Serialize)]
+#[derive(Debug, Serialize)]
 pub struct Page<'a> {
     /// The headline.
     pub title: String,
-    /// The line below the headline.
-    pub subtitle: String,
-    /// The verdict: `legal`, `pass`, `broken`, `unknown`, `no_convergence`.
-    pub verdict: &'a str,
-    /// The check that found the violation.
-    pub checker: Option<&'a str>,
+
+    /// What the terminal says too. Its times are relative to [`Scene::base`].
+    pub view: VerdictView,
     /// The command that reproduces the run.
     pub repro: String,
     /// Summary statistics, each as (label, value, note in small print).
     pub figures: Vec<(String, String, String)>,
     /// The number of operations with outcome ok, fail and unknown.
     pub operations: [u64; 3],
-    /// The findings, starting with the one that determines the verdict.
-    pub findings: Vec<Finding<'a>>,
     /// Time of the first violation, relative to [`Scene::base`].
     pub violation: Option<u64>,
     /// The revision of the violation.
@@ -63,21 +59,6 @@ pub struct Page<'a> {
     /// The timeline's records and lanes.
     #[serde(flatten)]
     pub scene: Scene,
-}
-
-/// A violation or inconclusive result reported by one check.
-#[derive(Debug, Serialize)]
-pub struct Finding<'a> {
-    /// The verdict of the finding.
-    pub verdict: &'a str,
-    /// Name of the check that reported the finding.
-    pub checker: &'a str,
-    /// The human-readable explanation.
-    pub reason: &'a str,
-    /// Time of the finding, if known, relative to [`Scene::base`].
-    pub at_ns: Option<u64>,
-    /// The ids of the records that prove the finding.
-    pub records: &'a [u64],
 }
 
 /// One period in which a fault was in effect.
@@ -115,23 +96,16 @@ pub enum Meanwhile {
 impl Page<'_> {
     /// Renders the page as a self-contained HTML document.
     pub fn render(&self) -> String {
-        let title = format!("{}: {}", self.verdict, self.title);
+        let title = format!("{}: {}", self.view.verdict, self.title);
         let (before, after) =
             FRAME.split_once("{{data}}").expect("page.html has a data placeholder");
-        let before = before.replace("{{plain}}", &self.plain());
+        let before =
+            before.replace("{{plain}}", &format!("<pre>{}</pre>", xml(&self.view.to_string())));
         let page = before.replace("{{title}}", &xml(&title)).replace("{{style}}", STYLE);
         drop(before);
         let mut page = append(page, self);
         page += &after.replace("{{script}}", &SCRIPTS.concat());
         page
-    }
-
-    /// Renders the findings as static HTML, for browsers without JavaScript.
-    fn plain(&self) -> String {
-        let told = |finding: &Finding<'_>| {
-            format!("<p><b>{}</b> {}</p>\n", xml(finding.checker), xml(finding.reason))
-        };
-        self.findings.iter().map(told).collect()
     }
 }
 

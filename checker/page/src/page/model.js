@@ -2,8 +2,13 @@
 const RUN = JSON.parse(document.getElementById("run").textContent);
 /** Data about a simulator run. The defaults apply to a standalone history. */
 const run = { leaders: [], roles: [], progress: [], courses: {}, stops: [], probes: {}, traffic_end_ns: null, log: "",
-  messages: { sent: [], words: [], whole: [] }, guarantees: [], commands: {}, annotations: [], ids: {}, notes: [], not_checked: [],
-  checked: [], also_not_checked: [], without_cases: [], unchecked: [], proxy: false, is_jepsen: false, is_own_model: false, excerpt: [], ...RUN.run };
+  messages: { sent: [], words: [], whole: [] }, guarantees: [], commands: {}, annotations: [], ids: {}, names: {},
+  without_cases: [], unchecked: [], proxy: false, is_jepsen: false, is_own_model: false, ...RUN.run };
+/** The verdict, as the terminal shows it. */
+const VIEW = RUN.view;
+Object.assign(RUN, { verdict: VIEW.result, findings: VIEW.findings, checker: VIEW.findings[0]?.checker ?? null });
+const nodeName = (number) => run.names[number] ?? "m" + number;
+const withNames = (text) => text.replace(/\bm(\d+)\b/g, (_, number) => nodeName(number));
 /** Results that the `why` and `shrink` commands added to the page later. */
 const [WHY, SHRUNK] = ["why", "shrunk"].map((id) => JSON.parse(document.getElementById(id).textContent));
 for (const result of [WHY, SHRUNK]) if (result) result.checker = run.ids[result.checker] ?? result.checker;
@@ -17,11 +22,10 @@ const wanted = new URLSearchParams(location.hash.slice(1)).get("finding") ?? WHY
     RUN.findings.unshift(finding);
     Object.assign(RUN, { checker: wanted, violation: finding.at_ns });
     run.focus_ns = null;
-    run.excerpt = [];
+    Object.assign(VIEW, { story: run.courses[wanted] ?? [], output: [], cause: null });
   }
 }
-run.course = [...run.courses[longName(RUN.findings[0]?.checker)] ?? [], ...run.excerpt.map((line) => ({ ...line, isOutput: true }))]
-  .sort((a, b) => a.at_ns - b.at_ns);
+run.course = VIEW.story;
 const C = RUN.records;
 /** The operations of a system's own model are only known as reads and writes. */
 const MODEL_TERMS = { get: "read", range: "read", put: "write" };
@@ -52,7 +56,7 @@ const changed = (record) => record.diff.map(([key, was, at, now]) => key < 0 ? {
   key: WORDS[key], before: was < 0 ? "absent" : `${WORDS[was]} @${at}`, after: now < 0 ? "deleted" : WORDS[now] });
 const isProxied = (record) => run.proxy && record.member === 0;
 /** Returns where a record's request was sent, or "" if that is unknown. */
-const endpoint = (record) => record.member ? "m" + record.member : isProxied(record) ? "proxy" : "";
+const endpoint = (record) => record.member ? nodeName(record.member) : isProxied(record) ? "proxy" : "";
 const who = (record) => "c" + record.process + (endpoint(record) && ` → ${endpoint(record)}`);
 const byId = new Map(records.map((record) => [record.id, record]));
 for (const id of run.unchecked) if (byId.has(id)) byId.get(id).unchecked = true;
@@ -86,6 +90,7 @@ for (const fault of faults) {
   if (fault.meanwhile === "running") continue;
   for (const number of named(fault.target)) members[number - 1]?.down.push(fault);
 }
+for (const fault of faults) fault.target = withNames(fault.target);
 for (const { member, at_ns: at, back_ns: back, reason, explained } of run.stops) {
   const words = explained ? "exited" : "crashed", next = run.stops.find((other) => other.member === member && other.at_ns > at);
   members[member - 1]?.stops.push({ at, reason, words });

@@ -12,7 +12,7 @@ function fillHead() {
   badge.textContent = RUN.verdict.replaceAll("_", " ");
   badge.classList.add(RUN.verdict);
   el("title").textContent = RUN.title;
-  el("subtitle").textContent = RUN.subtitle;
+  el("subtitle").textContent = VIEW.subject;
   el("repro").textContent = RUN.repro;
   // Hide the repro command if the findings section already lists it.
   el("repro").parentElement.hidden = Boolean(run.commands.why && RUN.findings.length);
@@ -34,15 +34,12 @@ function copied(button, text) {
   navigator.clipboard?.writeText(text).then(() => say("Copied"), () => say("Copy failed"));
 }
 
-/** Lists what the run checked and its largest gaps. The other notes are folded, and a failure has them below the timeline. */
+/** Lists the rows of the verdict. A failure has them below the timeline. */
 function fillNotes() {
-  const line = (name, className = "") => (words) => make("p", { className }, make("b", { textContent: name }), make("span", {}, words));
-  el("notes").append(...run.checked.map(([name, words]) => line(name, "checked")(words)), ...run.not_checked.map(line("not checked")));
-  if (run.allowed) el("notes").append(line("allowed")(run.allowed));
-  if (run.excused) el("notes").append(line("excused")(run.excused));
-  const open = run.notes.some((note) => note.startsWith("profile: "));
-  const folded = [...run.also_not_checked.map(line("not checked")), ...run.notes.map(line("note"))];
-  if (folded.length) el("notes").append(make("details", { open }, make("summary", { textContent: `Notes: ${folded.length}` }), ...folded));
+  const line = ([name, words]) => make("p", { className: name.startsWith("not ") ? "" : "checked" },
+    make("b", { textContent: name }), make("span", {}, words));
+  el("notes").append(...VIEW.summary.map(line));
+  if (VIEW.more.length) el("notes").append(make("details", {}, make("summary", { textContent: `Notes: ${VIEW.more.length}` }), ...VIEW.more.map(line)));
   el("notes").hidden = !el("notes").children.length;
   if (RUN.findings.length) el("facts").before(el("notes"));
 }
@@ -59,8 +56,8 @@ function fillFindings() {
   const rank = ([checker, [{ verdict }]]) => verdict === "unknown" ? 3 : checker === first.checker ? 2 : Number(isObserved(checker));
   for (const [checker, list] of [...groups].sort((a, b) => rank(a) - rank(b))) {
     const times = list.length > 1 ? ` ×${list.length}` : "";
-    const isSeen = isObserved(first.checker) && !isObserved(checker) && list[0].records.length > 0 && list[0].verdict === "broken";
-    const summary = make("summary", {}, isSeen ? "Clients saw " : "", make("b", { textContent: checker + times }), " " + list[0].reason.split("\n")[0]);
+    
+    const summary = make("summary", {},  make("b", { textContent: checker + times }), " " + list[0].reason.split("\n")[0]);
     const group = make("details", { className: "finding further " + list[0].verdict }, summary);
     const closer = make("button", { type: "button", className: "closer", textContent: "Highlight its evidence in the timeline" });
     closer.addEventListener("click", () => { location.hash = `finding=${checker}`; location.reload(); });
@@ -72,16 +69,18 @@ function fillFindings() {
 }
 function findingCard(finding, mark) {
   const at = finding.at_ns === null ? "" : ` at ${clock(finding.at_ns)}`;
-  const name = finding.checker + at, head = make("h2", {}, finding.at_ns === null ? name
+  const isFirst = finding === RUN.findings[0], checks = finding.checker + (isFirst && VIEW.cause ? `, after ${VIEW.cause.checker}` : "");
+  const name = (finding.anomaly ? `${finding.anomaly} (${checks})` : checks) + at, head = make("h2", {}, finding.at_ns === null ? name
     : make("button", { type: "button", textContent: name, title: "Go to this time" }));
-  if (finding === RUN.findings[0]) {
+  if (isFirst) {
     const copy = make("button", { type: "button", className: "copy", textContent: "Copy as text" });
     copy.addEventListener("click", () => copied(copy, story()));
     head.append(copy);
   }
   const hasCycle = finding.checker === "isolation" && run.cycle?.length > 0;
+  const prefix = finding.anomaly + ": ", reason = finding.reason.slice(finding.reason.startsWith(prefix) ? prefix.length : 0);
   const card = make("div", { className: "finding " + finding.verdict }, head,
-    make("p", { className: "reason", textContent: hasCycle ? finding.reason.split("\n")[0] : finding.reason }));
+    make("p", { className: "reason", textContent: hasCycle ? reason.split("\n")[0] : reason }));
   if (hasCycle) card.append(cycleFigure(run.cycle));
   // The exit is noticed within a microsecond after its stack is complete.
   const stack = stacks.find((note) => note.from_ns <= finding.at_ns && finding.at_ns <= note.from_ns + 1000);
@@ -90,7 +89,7 @@ function findingCard(finding, mark) {
     head.firstChild.addEventListener("click", () => visit(finding.at_ns));
   }
   const known = finding.records.map((id) => byId.get(id)).filter(Boolean);
-  const course = finding === RUN.findings[0] ? run.course : [];
+  const course = isFirst ? run.course : [];
   if (known.length || course.length) {
     const list = make("div", { className: "evidence" });
     // List the events leading to the finding in time order, then the remaining evidence.
@@ -103,6 +102,10 @@ function findingCard(finding, mark) {
     known.slice(0, 40).forEach((record) => told.has(record.id) || list.append(evidenceRow(record, mark(record), known)));
     card.append(list);
     if (known.length > 40) card.append(make("p", { className: "quiet", textContent: `and ${known.length - 40} more` }));
+  }
+  if (isFirst && VIEW.output.length) {
+    card.append(make("p", { className: "quiet", textContent: "Warnings and errors that the nodes printed" }),
+      make("div", { className: "evidence" }, ...VIEW.output.map((line) => momentRow({ ...line, isOutput: true }))));
   }
   return card;
 }
@@ -119,7 +122,7 @@ function evidenceRow(record, mark, all) {
   const row = make("button", { type: "button" },
     make("span", { className: "mark", textContent: mark }),
     make("span", { className: "when", textContent: clock(record.call, SECOND / 1e6) }),
-    make("span", { textContent: who(record) }),
+    make("span", { textContent: `${run.is_jepsen ? "line " : "#"}${record.id} ${who(record)}` }),
     make("span", {}, make("b", { textContent: record.ask }), ` — ${OUTCOMES[record.out]}, ${say(record)}`));
   // On hover or focus, highlight the record and show its tooltip.
   const point = () => {
@@ -203,11 +206,11 @@ function describeMember({ member, time }) {
   const down = member.down.find((fault) => fault.start <= time && time <= fault.end);
   const stop = member.stops.find((stop) => Math.abs(stop.at - time) < 6 / scale());
   const words = down ? `${down.words || "down"} from ${clock(down.start)} to ${clock(down.end)}`
-    : now ? `${now.role}${now.role === "follower" && now.leader ? ` of m${now.leader}` : ""} in term ${now.term} since ${clock(now.at)}`
+    : now ? `${now.role}${now.role === "follower" && now.leader ? ` of ${nodeName(now.leader)}` : ""}${run.is_own_model ? "" : ` in term ${now.term}`} since ${clock(now.at)}`
       + (now.overruled < time ? ", unaware of a newer leader" : "") : "";
   // For a member that is down, show its last boot count.
   const life = member.was.findLast((now) => now.at <= time)?.life;
-  const parts = [make("b", { textContent: `m${member.number}${life ? ` · boot ${life}` : ""}` }), ` ${words}`];
+  const parts = [make("b", { textContent: `${nodeName(member.number)}${life ? ` · boot ${life}` : ""}` }), ` ${words}`];
   const step = member.steps.findLast((step) => step.at <= time);
   if (step) parts.push(make("div", { className: "dim", textContent: `entries committed up to ${step.commit}, durable up to ${step.durable}` }));
   const exempt = member.exempt.filter((note) => note.start <= time && time <= note.end);

@@ -26,7 +26,7 @@ function story() {
   const [first] = RUN.findings, line = (at, words) => `${clock(at, SECOND / 1e6).padStart(14)}  ${words}`;
   const evidence = first.records.map((id) => byId.get(id)).filter(Boolean);
   const moments = run.course.filter(({ record }) => !byId.has(record)).map(({ at_ns: at, words }) => [at, words]);
-  const operations = evidence.map((record) => [record.call, `${who(record)} ${record.ask}: ${OUTCOMES[record.out]}, ${say(record)}`]);
+  const operations = evidence.map((record) => [record.call, `#${record.id} ${who(record)} ${record.ask}: ${OUTCOMES[record.out]}, ${say(record)}`]);
   const lines = [...moments, ...operations].sort(([one], [other]) => one - other).map(([at, words]) => line(at, words));
-  return [`${RUN.verdict.toUpperCase().replaceAll("_", " ")}: ${RUN.title} (${RUN.subtitle})`, "", `${first.checker}: ${first.reason}`, "", ...lines, "", RUN.repro].join("\n");
+  return [`${RUN.verdict.toUpperCase().replaceAll("_", " ")}: ${RUN.title} (${VIEW.subject})`, "", `${first.checker}: ${first.reason}`, "", ...lines, "", RUN.repro].join("\n");
 }

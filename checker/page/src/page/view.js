@@ -1,5 +1,5 @@
 // The viewport: the visible range, row layout and hit testing.
-const GUTTER = 74;
+const GUTTER = Math.max(74, ...Object.values(run.names).map((name) => Math.min(name.length, 20) * 7 + 16));
 const view = { from: extent.time[0], to: extent.time[1], width: 800, height: 0, hover: null, held: null, filtered: false,
   spread: false, dragging: false, message: null, moment: null };
 const rows = { axis: { y: 0, h: 24 }, phase: null, faults: [], members: [], topics: [], lanes: [], folded: null, bottom: 0 };

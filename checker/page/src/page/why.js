@@ -25,7 +25,8 @@ function fillWhy() {
   const next = [["Reproduce this run", commands.again], ["Shrink to a minimal failing run", !isSmall && commands.shrink + about],
     ["Find when the failure became inevitable, and which faults caused it", WHY?.checker !== checker && commands.why + about],
     ["Export the disk as it was after the crash", commands.export],
-    ["Show all members and clients just before the violation", RUN.findings[0].at_ns !== null && `${commands.replay} --before-violation${about}`]];
+    ["Show all nodes and clients just before the violation", RUN.findings[0].at_ns !== null && `${commands.replay} --before-violation${about}`],
+    ["Tell whether a change has fixed it", commands.verify]];
   aside.append(make("div", { className: "next" }, ...next.filter(([, command]) => command).flatMap(([words, command]) => {
     const copy = make("button", { type: "button", textContent: "Copy" });
     copy.addEventListener("click", () => copied(copy, command));
@@ -44,7 +45,7 @@ function toldWhy() {
     : `The ${checker} failure became inevitable at ${clock(certain, SECOND / 1e6)}${seen === null ? "" : `, ${span(seen - certain)} before it was detected`}: ${all}`
       + `${before.failing === null ? "" : `, compared with ${before.failing} of ${futures} when starting ${span(certain - before.at_ns)} earlier`}.`;
   const open = faults.filter((fault) => fault.decided === null);
-  const list = (some) => some.map((fault) => `${fault.name.replaceAll("_", " ")} on ${fault.target} at ${clock(fault.start_ns)}`).join(", ");
+  const list = (some) => some.map((fault) => `${fault.name.replaceAll("_", " ")} on ${withNames(fault.target)} at ${clock(fault.start_ns)}`).join(", ");
   const by = (decided.length ? ` Caused by ${list(decided)}.` : "") + (open.length ? ` Either a cause or a shift in timing: ${list(open)}.` : "")
     || (faults.length && !WHY.not_asked ? " It also occurs without these faults." : "");
   const told = make("p", {}, since + by);

@@ -8,6 +8,9 @@ use serde::Serialize;
 use super::Store;
 use crate::probe::{self, Fact};
 
+/// The leases that a report keeps, so that the simulator can show the first one that differs.
+const LEASES_SHOWN: usize = 32;
+
 impl Store {
     /// Reports the applied index and the digest of a store that was just opened or installed.
     pub fn tell_standing(&self) {
@@ -42,7 +45,29 @@ impl Store {
             return;
         }
         probe::state_parts(&parts);
-        probe::state_keys(probe::KeyDigests::new(move || index.key_digests()));
+        let granted: Vec<_> = memory
+            .leases
+            .granted()
+            .iter()
+            .take(LEASES_SHOWN)
+            .map(|(id, lease)| (*id, *lease))
+            .collect();
+        let cluster = memory.cluster.clone();
+        let rows = move || {
+            let leases = granted
+                .iter()
+                .map(|(id, lease)| (format!("lease {id:016x}"), format!("{lease:?}")));
+            let members = cluster
+                .published
+                .iter()
+                .map(|(id, row)| (format!("member {id:x}"), format!("{row:?}")));
+            let others = [
+                ("membership", format!("{:?}", cluster.membership)),
+                ("alarms", format!("{:?}", cluster.alarms)),
+            ];
+            leases.chain(members).chain(others.map(|(name, row)| (name.to_owned(), row))).collect()
+        };
+        probe::state_keys(probe::KeyDigests::new(move || index.key_digests()).with_rows(rows));
         probe::fact(Fact::Digested {
             index: state.applied.index,
             digest: crc32c::crc32c(&whole.0),

@@ -9,17 +9,34 @@ use super::HOOK;
 /// Lists each key of one state, with a digest of its revisions. That is slow, so it is called only after a mismatch.
 #[doc(hidden)]
 #[derive(Clone)]
-pub struct KeyDigests(Arc<dyn Fn() -> BTreeMap<Vec<u8>, u64> + Send + Sync>);
+pub struct KeyDigests {
+    keys: Arc<dyn Fn() -> BTreeMap<Vec<u8>, u64> + Send + Sync>,
+    rows: Arc<dyn Fn() -> BTreeMap<String, String> + Send + Sync>,
+}
 
 impl KeyDigests {
     /// Takes the function that makes the list.
     pub fn new(list: impl Fn() -> BTreeMap<Vec<u8>, u64> + Send + Sync + 'static) -> KeyDigests {
-        KeyDigests(Arc::new(list))
+        KeyDigests { keys: Arc::new(list), rows: Arc::new(BTreeMap::new) }
+    }
+
+    /// Adds a function that describes the rows of the state's other tables, by their names.
+    #[must_use]
+    pub fn with_rows(
+        self,
+        rows: impl Fn() -> BTreeMap<String, String> + Send + Sync + 'static,
+    ) -> KeyDigests {
+        KeyDigests { rows: Arc::new(rows), ..self }
+    }
+
+    /// Describes those rows.
+    pub fn rows(&self) -> BTreeMap<String, String> {
+        (self.rows)()
     }
 
     /// Returns the digest of each key.
     pub fn list(&self) -> BTreeMap<Vec<u8>, u64> {
-        self.0()
+        (self.keys)()
     }
 }
 

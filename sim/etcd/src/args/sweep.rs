@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use mettle_cluster::target::executable::Programs;
 use mettle_scenarios::planted::Plant;
-use mettle_sweep::flags::SweepFlags;
+use mettle_sweep::flags::{FaultList, SweepFlags};
 
 /// Arguments of `sweep`
 #[derive(Args, Debug)]
@@ -21,6 +21,8 @@ pub(crate) struct SweepArgs {
     pub(crate) plant: Vec<Plant>,
     #[command(flatten)]
     pub(crate) flags: SweepFlags,
+    #[command(flatten)]
+    pub(crate) faults: FaultList,
     #[command(flatten)]
     pub(crate) executables: Programs,
 }

@@ -40,7 +40,7 @@ struct Object<'a> {
 pub(crate) fn ablate(args: &SearchArgs) -> Result<u8, HarnessError> {
     let console = Console::new(args.json);
     console.text(&format!(
-        "sim=on {:<4} {:>5}  {:<38} {:<50} {}",
+        "{:<4} {:>5}  {:<38} {:<50} {}",
         "bug", "seed", "check", "faults sufficient alone", "faults not sufficient alone",
     ));
     let (mut rows, mut errors) = (Vec::new(), Vec::new());

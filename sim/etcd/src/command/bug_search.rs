@@ -47,7 +47,7 @@ impl SearchArgs {
             return Err(HarnessError::BugWithoutScenario { bug });
         }
         let word = self.scenario.as_deref().unwrap_or(bug.scenario());
-        one_scenario(word).map(|(_, scenario)| scenario)
+        one_scenario(word, &[]).map(|(_, scenario)| scenario)
     }
 
     /// Returns the maximum number of seeds to try for `bug`.

@@ -7,22 +7,23 @@ use mettle_reports::verdict::Verdict;
 
 use super::recorded::{self, SAME};
 use super::shrink::asked;
-use crate::args::{DebugArgs, ReplayArgs};
 use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
+use mettle_sweep::flags::{DebugFlags, ReplayFlags};
 
 fn words(request: &Request) -> [OsString; 2] {
     ["--request".into(), serde_json::to_string(request).expect("a request serializes").into()]
 }
 
-/// Fails unless the member to look inside exists, and is a process of its own.
-pub(super) fn require_executable(
-    args: &DebugArgs,
+/// Returns the process to look inside. Fails unless its member exists, and is a process of its own.
+pub(super) fn target(
+    args: &DebugFlags,
     program: Program,
     members: u32,
-) -> Result<(), HarnessError> {
-    let Some(target) = args.gdb.as_ref().or(args.core.as_ref()) else { return Ok(()) };
+) -> Result<Option<Target>, HarnessError> {
+    let Some(target) = args.gdb.as_ref().or(args.core.as_ref()) else { return Ok(None) };
+    let target: Target = target.parse().map_err(|why: &str| HarnessError::Usage(why.to_owned()))?;
     if program.executables.is_none() {
         return Err(HarnessError::Endpoints {
             reason: "the built-in server is no process of its own".to_owned(),
@@ -30,12 +31,16 @@ pub(super) fn require_executable(
         });
     }
     let remedy = "name one of those".to_owned();
-    target.require_node(members).map_err(|reason| HarnessError::Endpoints { reason, remedy })
+    target.require_node(members).map_err(|reason| HarnessError::Endpoints { reason, remedy })?;
+    Ok(Some(target))
 }
 
-pub(super) fn ask_for_core(args: &ReplayArgs, job: &mut RunJob) -> Result<(), HarnessError> {
-    let Some(target) = args.debug.core.clone() else { return Ok(()) };
-    let path = args.report_dir.join(target.core_name());
+pub(super) fn ask_for_core(
+    args: &ReplayFlags,
+    target: Target,
+    job: &mut RunJob,
+) -> Result<(), HarnessError> {
+    let path = args.rerun.of.report.join(target.core_name());
     let absolute =
         std::path::absolute(&path).map_err(|cause| HarnessError::Path { path, cause })?;
     job.words.extend(words(&Request { target, output: Output::Core(absolute) }));
@@ -44,15 +49,15 @@ pub(super) fn ask_for_core(args: &ReplayArgs, job: &mut RunJob) -> Result<(), Ha
 
 /// Runs the whole plan under gdb, and then compares the run with the recorded one.
 pub(super) fn serve_gdb(
-    args: &ReplayArgs,
+    args: &ReplayFlags,
     target: &Target,
     mut job: RunJob,
     recorded: &Verdict,
 ) -> Result<u8, HarnessError> {
-    let at_ns = if let Some(at_ns) = args.stop.at {
+    let at_ns = if let Some(at_ns) = args.moment.at {
         at_ns
     } else {
-        let finding = asked(recorded, args.checker.as_deref(), &args.report_dir)?;
+        let finding = asked(recorded, args.rerun.of.check.as_deref(), &args.rerun.of.report)?;
         finding.at_ns.ok_or(HarnessError::NoViolation)?.saturating_sub(1)
     };
     let socket =
@@ -60,7 +65,7 @@ pub(super) fn serve_gdb(
     job.words.extend(words(&socket.request(target.clone())));
     job.words.extend(["--gdb-from".into(), at_ns.to_string().into()]);
     let verdict = parent::run(&job).verdict?;
-    if recorded::compare(recorded, &verdict, args.force)? {
+    if recorded::compare(&args.rerun.of.report, recorded, &verdict, args.rerun.force)? {
         warn(SAME);
     }
     Ok(verdict.verdict.exit_code())

@@ -8,7 +8,7 @@ use mettle_server::probe::NAMES;
 use super::replay::stop;
 use super::shrink::read;
 use super::{quoted, recorded};
-use crate::args::{ExportArgs, StopArgs};
+use crate::args::ExportArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
@@ -16,13 +16,13 @@ use mettle_world::member::Member;
 use mettle_world::trace::InspectOptions;
 
 pub(crate) fn export(args: &ExportArgs, program: Program) -> Result<u8, HarnessError> {
-    let ExportArgs { report_dir: report, directory, at, before_violation, force, .. } = args;
+    let ExportArgs { report, directory, moment, force, .. } = args;
     let target =
         vacant(directory).map_err(|cause| HarnessError::Path { path: directory.clone(), cause })?;
     let program = recorded::select_system(report, *force, program)?;
     let plan = read(&report.join("plan.json"), NAMES)?;
-    let moment = StopArgs { at: *at, event: None, before_violation: *before_violation };
-    let stop = stop(&moment, None, report, &recorded::verdict(report)?)?;
+
+    let stop = stop(moment, None, report, &recorded::verdict(report)?)?;
     recorded::reproduce(report, &plan, *force, program)?;
     let members = Member::all(plan.members);
     let mut job = RunJob::by(program, plan);

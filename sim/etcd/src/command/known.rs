@@ -9,10 +9,10 @@ use mettle_sweep::known::{self, Known};
 
 use super::recorded;
 use super::shipped::catalog;
-use crate::args::KnownArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
 use crate::parent::Program;
+use mettle_sweep::flags::ReportFlags;
 
 /// Returns `program` with the list that `--known` names, if it is given.
 pub(crate) fn with_known(name: Option<&Path>, program: Program) -> Result<Program, HarnessError> {
@@ -46,14 +46,13 @@ fn invalid(name: &Path, why: &str) -> HarnessError {
 }
 
 /// Prints the draft of an entry for a report's failure.
-pub(crate) fn draft(args: &KnownArgs, console: Console) -> Result<u8, HarnessError> {
-    let verdict = recorded::verdict(&args.report_dir)?;
+pub(crate) fn draft(args: &ReportFlags, console: Console) -> Result<u8, HarnessError> {
+    let verdict = recorded::verdict(&args.report)?;
     let failures = || verdict.findings.iter().filter(|it| is_failure(it));
-    let finding =
-        failures().find(|it| args.checker.as_ref().is_none_or(|name| *name == it.checker));
+    let finding = failures().find(|it| args.check.as_ref().is_none_or(|name| *name == it.checker));
     let finding = finding.ok_or_else(|| {
         let failed: Vec<&str> = failures().map(|it| checks::id(&it.checker)).collect();
-        let (report, failed) = (args.report_dir.display(), failed.join(", "));
+        let (report, failed) = (args.report.display(), failed.join(", "));
         let (reason, remedy) = if failed.is_empty() {
             (
                 format!("{report} has no violation"),
@@ -64,7 +63,7 @@ pub(crate) fn draft(args: &KnownArgs, console: Console) -> Result<u8, HarnessErr
         };
         HarnessError::Endpoints { reason, remedy }
     })?;
-    let draft = known::draft(&args.report_dir, &verdict, finding, args.checker.is_none());
+    let draft = known::draft(&args.report, &verdict, finding, args.check.is_none());
     console.text(draft.trim_end());
     Ok(0)
 }

@@ -32,7 +32,7 @@ pub(crate) fn list(args: &ListArgs, console: Console) -> Result<u8, HarnessError
     // Truncate lines only on a terminal.
     let columns = if stdout().is_terminal() { console::width() } else { usize::MAX };
     for file in &files {
-        match load(file) {
+        match load(file, &[]) {
             Ok(scenario) => {
                 let bug = Bug::all()
                     .find(|bug| bug.has_own_scenario() && bug.scenario() == scenario.name);

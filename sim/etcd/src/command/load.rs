@@ -14,8 +14,14 @@ use crate::console::warn;
 use crate::error::HarnessError;
 
 /// Loads a scenario from the [`catalog`] and prints its warnings.
-pub(super) fn load(path: &Path) -> Result<Scenario, LoadError> {
-    let scenario = catalog().load_with(path, NAMES, &CHECKERS, mettle_cluster::generator::check)?;
+pub(super) fn load(path: &Path, only_faults: &[&str]) -> Result<Scenario, LoadError> {
+    let scenario = catalog().load_with(
+        path,
+        NAMES,
+        &CHECKERS,
+        mettle_cluster::generator::check,
+        only_faults,
+    )?;
     for warning in &scenario.warnings {
         warn(&format!("warning: {warning}"));
     }
@@ -23,7 +29,10 @@ pub(super) fn load(path: &Path) -> Result<Scenario, LoadError> {
 }
 
 /// Loads the scenario that an argument names. Rejects plans and directories.
-pub(super) fn one_scenario(word: &str) -> Result<(PathBuf, Scenario), HarnessError> {
+pub(super) fn one_scenario(
+    word: &str,
+    only_faults: &[&str],
+) -> Result<(PathBuf, Scenario), HarnessError> {
     no_plan(word)?;
     let mut files = catalog().find(word)?;
     if files.len() != 1 || Path::new(word).is_dir() {
@@ -31,7 +40,7 @@ pub(super) fn one_scenario(word: &str) -> Result<(PathBuf, Scenario), HarnessErr
         return Err(HarnessError::FolderForScenario { word, scenarios: files.len() });
     }
     let path = files.remove(0);
-    let scenario = load(&path)?;
+    let scenario = load(&path, only_faults)?;
     Ok((path, scenario))
 }
 
@@ -64,7 +73,10 @@ pub(super) fn warn_of_retired(bugs: impl Iterator<Item = Bug>) {
 }
 
 /// Loads all scenarios that the arguments name, without duplicates.
-pub(super) fn scenarios(words: &[String]) -> Result<Vec<(PathBuf, Scenario)>, HarnessError> {
+pub(super) fn scenarios(
+    words: &[String],
+    only_faults: &[&str],
+) -> Result<Vec<(PathBuf, Scenario)>, HarnessError> {
     let mut files: Vec<PathBuf> = Vec::new();
     for word in words {
         no_plan(word)?;
@@ -74,7 +86,7 @@ pub(super) fn scenarios(words: &[String]) -> Result<Vec<(PathBuf, Scenario)>, Ha
             }
         }
     }
-    files.into_iter().map(|file| Ok((file.clone(), load(&file)?))).collect()
+    files.into_iter().map(|file| Ok((file.clone(), load(&file, only_faults)?))).collect()
 }
 
 /// Rejects a plan file where a scenario is required.
@@ -94,7 +106,7 @@ mod tests {
     fn a_plan_is_rejected_where_a_scenario_is_required() {
         let refused =
             "a b.json is a plan, not a scenario\n  remedy: run it with `cargo sim run 'a b.json'`";
-        let same = one_scenario("a b.json").map(drop);
+        let same = one_scenario("a b.json", &[]).map(drop);
         assert_eq!(same.unwrap_err().to_string(), refused);
     }
 }

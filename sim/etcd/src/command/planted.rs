@@ -51,7 +51,7 @@ pub(crate) fn planted(args: &PlantedArgs) -> Result<u8, HarnessError> {
     }
     let console = Console::new(args.hunt.json);
     console.text(&format!(
-        "sim=on {:<4} {:<30} {:>5} {:>7}  {:<5}  {:<38} {}",
+        "{:<4} {:<30} {:>5} {:>7}  {:<5}  {:<38} {}",
         "bug", "scenario", "seeds", "wall s", "clean", "check", "description",
     ));
     let (mut rows, mut errors) = (Vec::new(), Vec::new());

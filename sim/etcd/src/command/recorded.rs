@@ -13,15 +13,12 @@ use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
 
-pub(super) const SAME: &str = "same hash and same verdict as recorded";
+pub(super) const SAME: &str = "the same as recorded, with the same hash and verdict";
 
 /// Reads a report's verdict. Fails unless the report comes from a simulation that this command can repeat.
 pub(super) fn verdict(report: &Path) -> Result<Verdict, HarnessError> {
     let path = report.join("verdict.json");
-    let text = mettle_scenarios::file::read_text(&path)
-        .map_err(|cause| HarnessError::NoReport { path: path.clone(), cause })?;
-    let verdict: Verdict =
-        serde_json::from_str(&text).map_err(|cause| HarnessError::NoVerdict { path, cause })?;
+    let verdict = Verdict::read(report).map_err(|cause| HarnessError::NoReport { path, cause })?;
     // Older reports have no `system` field, but a run on real processes has an all-zero event hash.
     let is_real = verdict.trace_hash.bytes().all(|digit| digit == b'0');
     match verdict.system.as_deref().or(is_real.then_some("real processes")) {
@@ -57,7 +54,10 @@ pub(super) fn select_system(
                 "{} is missing, or is not the file that the report recorded",
                 file.display()
             ),
-            remedy: "name the recorded program with --server, or pass --force".to_owned(),
+            remedy: format!(
+                "name the recorded program with --server, or pass --force; to ask whether the new one fixes it:\n  next         {}",
+                repro::commands(report, "").verify
+            ),
         });
     }
     Ok(Program { known: given.known, ..Program::testing(&manifest.programs)? })
@@ -93,7 +93,7 @@ pub(super) fn reproduce(
     let Some(report) = report_at(path) else { return Ok(()) };
     let recorded = verdict(report)?;
     let now = parent::run(&RunJob::by(program, plan.clone())).verdict?;
-    match compare(&recorded, &now, force) {
+    match compare(report, &recorded, &now, force) {
         Err(HarnessError::OtherPlan { .. }) if report != path => Ok(()),
         compared => compared.map(drop),
     }
@@ -101,6 +101,7 @@ pub(super) fn reproduce(
 
 /// Returns whether `now` matches the recorded verdict. A different run is an error unless `force` is set.
 pub(super) fn compare(
+    report: &Path,
     recorded: &Verdict,
     now: &Verdict,
     force: bool,
@@ -136,7 +137,15 @@ pub(super) fn compare(
         }
     };
     if !force {
-        return Err(error);
+        let has_changed =
+            matches!(error, HarnessError::OtherBuild { .. }) && recorded.lead().is_some();
+        let verify = || {
+            format!(
+                "{error}\n  to ask whether this build fixes it:\n  next         {}",
+                repro::commands(report, "").verify
+            )
+        };
+        return Err(if has_changed { HarnessError::Usage(verify()) } else { error });
     }
     warn("warning: this is not the run that the report recorded");
     Ok(false)

@@ -35,7 +35,8 @@ pub(super) fn renew(
     {
         return Ok(Some(found.plan));
     }
-    let (_, scenario) = one_scenario(args.scenario.as_deref().unwrap_or(bug.search_scenario()))?;
+    let (_, scenario) =
+        one_scenario(args.scenario.as_deref().unwrap_or(bug.search_scenario()), &[])?;
     let drawn = |seed| on_backend(planner::plan(&scenario, seed, &[]));
     let found = first_catch(bug, 1..args.seeds_of(bug) + 1, drawn, jobs)?;
     let Some(Reseeded { plan, checker, .. }) = found.filter(is_clean) else { return Ok(None) };
@@ -51,7 +52,8 @@ pub(super) fn renew(
 fn shrunk(bug: Bug, plan: &Plan, checker: &str, jobs: usize) -> Result<Option<Plan>, HarnessError> {
     let plants = vec![mettle_scenarios::planted::Plant { bug, member: None }];
     let shrunk = shrink::of_plan(Plan { plants, ..plan.clone() }, checker, jobs)?;
-    let small = Plan { plants: Vec::new(), ..shrink::read(Path::new(&shrunk.report), NAMES)? };
+    let small =
+        Plan { plants: Vec::new(), ..shrink::read(Path::new(&shrunk.smallest.report), NAMES)? };
     if !fits(&small) || small.limits.redb != plan.limits.redb {
         return Ok(None);
     }

@@ -8,49 +8,58 @@ use std::sync::OnceLock;
 use mettle_reports::verdict::Verdict;
 use mettle_server::probe::NAMES;
 
-use super::output::show;
+use super::output::view;
 use super::recorded::SAME;
 use super::shrink::{asked, read};
-use super::{debug, recorded, repro, stop_point};
-use crate::args::{LookArgs, ReplayArgs, StopArgs};
+use super::{debug, recorded, stop_point};
+use crate::args::ReplayArgs;
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunEnd, RunJob};
-use mettle_world::host::Host;
-use mettle_world::trace::{InspectOptions, Stop, Topic, Window};
+use mettle_reports::summary::fields;
+use mettle_sweep::flags::{Moment, ReplayFlags};
+use mettle_world::host::{ClientNumber, Host};
+use mettle_world::member::Member;
+use mettle_world::trace::{InspectOptions, Stop, Topic};
 
 /// Default log filter for event listings.
 const LOG: &str = "mettle_server=info,mettle_core=info";
 
-/// The name of the proxy or cache that `--member` selects. The child can filter only by member.
+/// The name of the proxy or cache that `--node` selects. The child can filter only by member.
 static CLIENT: OnceLock<String> = OnceLock::new();
 
 /// Replays the run of a report.
 pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessError> {
-    let console = Console::new(args.json);
-    let folder = &args.report_dir;
+    let ReplayArgs { flags, event, log, .. } = args;
+    let ReplayFlags { rerun: args, list, moment, .. } = flags;
+    let (console, folder, check) = (
+        Console::new(args.json).with_verbose(flags.verbose),
+        &args.of.report,
+        args.of.check.as_deref(),
+    );
     let program = recorded::select_system(folder, args.force, program)?;
     let plan = read(&folder.join("plan.json"), NAMES)?;
     let recorded = recorded::verdict(folder)?;
-    let repro = repro::replay(folder);
-    debug::require_executable(&args.debug, program, plan.members)?;
-    if let Some(target) = &args.debug.gdb {
-        return debug::serve_gdb(args, target, RunJob::by(program, plan), &recorded);
+    let commands =
+        mettle_reports::commands::Commands::of(mettle_scenarios::invocation::command(), folder);
+    let target = debug::target(&flags.debug, program, plan.members)?;
+    if let Some(target) = target.as_ref().filter(|_| flags.debug.gdb.is_some()) {
+        return debug::serve_gdb(flags, target, RunJob::by(program, plan), &recorded);
     }
-    let stop = stop(&args.stop, args.checker.as_deref(), folder, &recorded)?;
-    let of = args.look.member.filter(|_| stop.is_some()).and_then(Host::member);
-    let look = InspectOptions { list: window(&args.look, stop.is_some()), stop, of, cut_ns: None };
+    let stop = stop(moment, check, folder, &recorded)?.or(event.map(Stop::After));
+    let node = list.node.as_deref().map(host).transpose()?;
+    let member = node.and_then(Host::member);
+    let of = member.filter(|_| stop.is_some());
+    let look = InspectOptions { list: list.window(member, stop.is_some()), stop, of, cut_ns: None };
     let mut job = RunJob::by(program, plan);
-    debug::ask_for_core(args, &mut job)?;
-    job.log = args.log.filter();
+    target.map_or(Ok(()), |target| debug::ask_for_core(flags, target, &mut job))?;
+    job.log = log.filter(flags.verbose);
     job.forward.stderr = job.log.is_some().then_some(warn);
     let is_looked_at = look != InspectOptions::default();
     if is_looked_at {
         // Verify with a separate full run first: a stopped run has no final hash, and a listing is printed too early.
         recorded::reproduce(folder, &job.plan, args.force, program)?;
         job.look = Some(look.argument());
-    } else {
-        console.text(&format!("sim=on {} seed={} (replay)", job.plan.scenario, job.plan.seed));
     }
     if let Some(window) = &look.list {
         // The listing is the requested output, so it goes to stdout unless that is reserved for JSON.
@@ -59,7 +68,7 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
         } else {
             |line| selected(line).into_iter().for_each(|it| Console::new(false).text(it))
         });
-        if let Some(Host::Client(number)) = args.look.member {
+        if let Some(Host::Client(number)) = node {
             CLIENT.get_or_init(|| number.to_string());
         }
         let has_log = window.only.is_empty() || window.only.contains(&Topic::Log);
@@ -71,23 +80,34 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
             console.text(page.trim_end());
             return Ok(0);
         }
-        verdict => verdict.map_err(|cause| cause.of_run(&repro))?,
+        verdict => verdict.map_err(|cause| cause.of_run(&commands.replay))?,
     };
     if is_looked_at {
         if verdict.trace_hash == recorded.trace_hash && verdict.verdict == recorded.verdict {
             warn(SAME);
         } else if !args.force {
-            recorded::compare(&recorded, &verdict, false)?;
+            recorded::compare(folder, &recorded, &verdict, false)?;
         }
     } else {
-        let is_same = recorded::compare(&recorded, &verdict, args.force)?;
-        let console = console.with_verbose(args.log.verbose);
-        show(&verdict, cost, folder, repro::commands(folder, &repro), program, console)?;
-        if is_same {
-            console.text(SAME);
-        }
+        let is_same = recorded::compare(folder, &recorded, &verdict, args.force)?;
+        let mut view = view(&verdict, check, folder, &commands, program);
+        view.rows.retain(|(label, _)| *label != "reproduce");
+        view.rows.push(("replay", if is_same { SAME } else { "not the recorded run" }.to_owned()));
+        console.show(&view, &fields(&verdict, cost, &folder.to_string_lossy()))?;
     }
     Ok(verdict.verdict.exit_code())
+}
+
+/// Parses the value of `--node`.
+fn host(name: &str) -> Result<Host, HarnessError> {
+    let members = Member::all(u8::MAX.into()).map(Host::Member);
+    let clients = (0..10).map(ClientNumber::with_cache).chain([ClientNumber::PROXY]);
+    let found = members.chain(clients.map(Host::Client)).find(|it| it.to_string() == name);
+    found.ok_or_else(|| {
+        HarnessError::Usage(format!(
+            "there is no node `{name}`: write a member such as m2, a cache such as cache1, or proxy"
+        ))
+    })
 }
 
 fn selected(line: &str) -> Option<&str> {
@@ -100,29 +120,15 @@ fn concerns(line: &str, name: &str) -> bool {
     is_general || line.split([' ', '→', '←', ':', '-']).any(|word| word == name)
 }
 
-/// Returns the filter for the event listing, if one was requested. If the replay `stops`, `--member` alone is no
-/// request.
-fn window(args: &LookArgs, stops: bool) -> Option<Window> {
-    let LookArgs { from, to, member, only } = args;
-    let is_asked = from.is_some() || to.is_some() || !only.is_empty();
-    (is_asked || member.is_some() && !stops).then(|| Window {
-        from_ns: from.unwrap_or(0),
-        to_ns: to.unwrap_or(u64::MAX),
-        member: member.and_then(Host::member),
-        only: only.iter().filter_map(|word| word.parse().ok()).collect(),
-    })
-}
-
 /// Returns the point at which the replay must stop, if one was requested.
 pub(super) fn stop(
-    args: &StopArgs,
+    moment: &Moment,
     check: Option<&str>,
     report: &Path,
     recorded: &Verdict,
 ) -> Result<Option<Stop>, HarnessError> {
-    let StopArgs { at, event, before_violation } = *args;
-    if !before_violation {
-        return Ok(at.map(Stop::At).or_else(|| event.map(Stop::After)));
+    if !moment.before_violation {
+        return Ok(moment.at.map(Stop::At));
     }
     let found = asked(recorded, check, report)?;
     let at_ns = found.at_ns.ok_or(HarnessError::NoViolation)?;
@@ -137,8 +143,6 @@ pub(super) fn stop(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::args::TOPICS;
-    use mettle_world::member::Member;
 
     #[test]
     fn a_client_is_selected_by_its_name() {
@@ -153,26 +157,9 @@ mod tests {
     }
 
     #[test]
-    fn every_topic_can_be_named() {
-        assert_eq!(TOPICS, Topic::ALL.map(Topic::word));
-        let only = vec!["raft".to_owned(), "log".to_owned()];
-        let look =
-            LookArgs { from: Some(5), to: None, member: Some(Host::Member(Member::new(2))), only };
-        let window = window(&look, true).unwrap();
-        assert!(window.shows(5, Some(Member::new(2)), Topic::Log));
-        assert!(!window.shows(4, Some(Member::new(2)), Topic::Log));
-        assert!(!window.shows(5, Some(Member::new(2)), Topic::Rpc));
-        assert!(!window.shows(5, Some(Member::new(1)), Topic::Log));
-    }
-
-    #[test]
-    fn a_member_is_listed_or_shown_where_the_run_stops() {
-        let look = LookArgs {
-            from: None,
-            to: None,
-            member: Some(Host::Member(Member::first())),
-            only: Vec::new(),
-        };
-        assert!(window(&look, false).is_some() && window(&look, true).is_none());
+    fn a_node_is_a_member_a_cache_or_the_proxy() {
+        assert_eq!(host("m2").unwrap(), Host::Member(Member::new(2)));
+        assert_eq!(host("proxy").unwrap(), Host::Client(ClientNumber::PROXY));
+        assert!(["2", "m0", "m300"].iter().all(|text| host(text).is_err()));
     }
 }

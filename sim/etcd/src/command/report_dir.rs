@@ -1,5 +1,6 @@
 //! Names report directories, and adds the results of later analyses to a report's HTML page.
 
+use mettle_sweep::flags::{REPORTS, SMALLEST};
 use std::path::{Path, PathBuf};
 
 use mettle_cluster::target::executable::Manifest;
@@ -11,13 +12,16 @@ use serde::Serialize;
 use crate::error::HarnessError;
 use crate::parent::Program;
 
-/// Default parent of report directories, relative to the current directory.
-pub(super) const REPORTS: &str = "target/reports";
+/// Returns the name of the directory that has the reports of a scenario.
+pub(super) fn scenario_folder(scenario: &str, plants: &[Plant], program: Program) -> String {
+    with_suffixes(scenario.replace('/', "-"), plants, program)
+}
 
-/// Returns a plan's report directory under `parent`, or under the default parent.
-pub(super) fn report_folder(parent: Option<&Path>, plan: &Plan, program: Program) -> PathBuf {
-    let name = format!("{}-{}", plan.scenario.replace('/', "-"), plan.seed);
-    parent.unwrap_or(Path::new(REPORTS)).join(with_suffixes(name, &plan.plants, program))
+/// Returns the default report directory of a scenario's plan.
+pub(super) fn report_folder(plan: &Plan, program: Program) -> PathBuf {
+    Path::new(REPORTS)
+        .join(scenario_folder(&plan.scenario, &plan.plants, program))
+        .join(format!("seed-{}", plan.seed))
 }
 
 fn with_suffixes(name: String, plants: &[Plant], program: Program) -> String {
@@ -25,25 +29,16 @@ fn with_suffixes(name: String, plants: &[Plant], program: Program) -> String {
     plants.iter().fold(name, |name, plant| name + "-" + &plant.to_string().replace('@', "-"))
 }
 
-/// Returns the default report directory for a saved plan: `regressions-x` for `regressions/x.json`, and `shrunk-x` for
-/// `shrunk/x/plan.json`. Neither a shrunk plan nor a run with `extra_plants` may overwrite the original report.
-pub(super) fn saved_plan_report_dir(
-    file: &Path,
-    extra_plants: &[Plant],
-    program: Program,
-) -> PathBuf {
-    let name = |path: Option<&Path>| {
-        let stem = path.and_then(Path::file_stem).unwrap_or_default();
-        stem.to_string_lossy().into_owned()
+/// Returns the default report directory of a plan from `file`. It is never that of the run which made the plan.
+pub(super) fn saved_plan_report_dir(file: &Path, plan: &Plan, program: Program) -> PathBuf {
+    let name = if file.ends_with("plan.json") {
+        plan.scenario.clone()
+    } else {
+        mettle_scenarios::name_of(file)
     };
-    let holder = file.parent();
-    let (above, own) = (name(holder.and_then(Path::parent)), name(holder));
-    let folder = match name(Some(file)) {
-        stem if stem != "plan" => [own, stem].join("-"),
-        _ if above == "reports" => own,
-        _ => [above, own].join("-"),
-    };
-    Path::new(REPORTS).join(with_suffixes(folder, extra_plants, program))
+    Path::new(REPORTS)
+        .join(scenario_folder(&name, &plan.plants, program))
+        .join(format!("plan-seed-{}", plan.seed))
 }
 
 /// Appends a hash of the tested executables if `folder` holds a report of others. Releases share their file name.
@@ -60,7 +55,8 @@ pub(super) fn disambiguate(mut folder: PathBuf, program: Program) -> PathBuf {
 /// Fails if the directory is neither empty nor an earlier report.
 pub(super) fn is_free(folder: &Path) -> Result<(), HarnessError> {
     let is_empty = std::fs::read_dir(folder).map_or(true, |mut files| files.next().is_none());
-    if is_empty || folder.join("plan.json").is_file() {
+    if is_empty || [folder, &folder.join(SMALLEST)].iter().any(|it| it.join("plan.json").is_file())
+    {
         return Ok(());
     }
     Err(HarnessError::NotAReportFolder { path: folder.to_owned() })
@@ -89,11 +85,6 @@ pub(super) fn folder_of(report: &Path) -> &Path {
     if report.is_dir() { report } else { report.parent().unwrap_or(report) }
 }
 
-/// Returns a link to a check's finding on a report's HTML page.
-pub(super) fn page_at(report: &Path, checker: &str) -> String {
-    format!("{}/index.html#finding={}", report.display(), mettle_scenarios::checks::id(checker))
-}
-
 /// Returns the relative path from one directory to another, such as `../../shrunk/x`.
 pub(super) fn relative_path(from: &Path, to: &Path) -> Result<PathBuf, HarnessError> {
     mettle_sweep::relative_path(from, to)
@@ -112,26 +103,13 @@ mod tests {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
         let scenario = mettle_scenarios::parse("x", "faults/x", text, NAMES).unwrap();
         let plan = planner::plan(&scenario, 7, &["C1@m2".parse().unwrap(), "R2".parse().unwrap()]);
-        let default = report_folder(None, &plan, Program::SIMULATOR);
-        assert_eq!(default, Path::new("target/reports/faults-x-7-R2-C1-m2"));
-        let below = report_folder(Some(Path::new("a/b")), &plan, Program::SIMULATOR);
-        assert_eq!(below, Path::new("a/b/faults-x-7-R2-C1-m2"));
-    }
-
-    #[test]
-    fn a_saved_plan_has_its_own_report_directory() {
-        let folder = |file: &str| {
-            let folder = saved_plan_report_dir(Path::new(file), &[], Program::SIMULATOR);
-            folder.strip_prefix(REPORTS).unwrap().to_str().unwrap().to_owned()
-        };
-        assert_eq!(folder("scenarios/regressions/wiped.json"), "regressions-wiped");
-        let extra_plants = saved_plan_report_dir(
-            Path::new("reports/x/plan.json"),
-            &["S5".parse().unwrap()],
-            Program::SIMULATOR,
+        let folder = Path::new("target/simulations/faults-x-R2-C1-m2");
+        assert_eq!(report_folder(&plan, Program::SIMULATOR), folder.join("seed-7"));
+        let saved = |file: &str| saved_plan_report_dir(Path::new(file), &plan, Program::SIMULATOR);
+        assert_eq!(saved("any/smallest/plan.json"), folder.join("plan-seed-7"));
+        assert!(
+            saved("scenarios/regressions/wiped.json")
+                .ends_with("regressions-wiped-R2-C1-m2/plan-seed-7")
         );
-        assert!(extra_plants.ends_with("x-S5"), "{extra_plants:?}");
-        assert_eq!(folder("target/shrunk/faults-x-7/plan.json"), "shrunk-faults-x-7");
-        assert_eq!(folder("target/reports/faults-x-7/plan.json"), "faults-x-7", "the same run");
     }
 }

@@ -4,10 +4,12 @@ use std::path::Path;
 
 use mettle_cluster::target::executable::Programs;
 use mettle_reports::commands::Commands;
+pub(crate) use mettle_reports::commands::quoted;
+use mettle_reports::commands::shell_word;
 use mettle_scenarios::Plan;
 use mettle_scenarios::invocation::command as sim;
 use mettle_scenarios::planted::Plant;
-use mettle_sweep::{command_line, shell_word};
+use mettle_sweep::command_line;
 
 use crate::args::RealArgs;
 use crate::parent::Program;
@@ -17,7 +19,18 @@ pub(crate) const PLAN: &str = "METTLE_SIM_PLAN";
 
 /// Returns the `run` command for a scenario with the plan's seed and planted bugs.
 pub(super) fn scenario(file: &Path, plan: &Plan, program: Program) -> String {
-    planted(format!("{} --seed {}", with_server(kept(file), program), plan.seed), &plan.plants)
+    planted(
+        format!("{} --seed {}", with_faults(with_server(kept(file), program), program), plan.seed),
+        &plan.plants,
+    )
+}
+
+/// Appends `--faults`, if it was given.
+pub(super) fn with_faults(command: String, program: Program) -> String {
+    match program.faults.0 {
+        "" => command,
+        list => format!("{command} --faults {}", shell_word(list)),
+    }
 }
 
 /// Appends a `--plant` flag for each planted bug.
@@ -61,45 +74,15 @@ pub(super) fn test(name: &str, file: &Path) -> String {
     format!("{PLAN}={} cargo test {name} -- --exact", quoted(file))
 }
 
-/// Returns the `replay` command for a report.
-pub(super) fn replay(folder: &Path) -> String {
-    format!("{} replay {}", sim(), quoted(folder))
-}
-
-/// Returns the `shrink` command for a report.
-pub(super) fn shrink(folder: &Path) -> String {
-    format!("{} shrink {}", sim(), quoted(folder))
-}
-
-/// Returns the `why` command for a report.
-pub(super) fn why(folder: &Path) -> String {
-    format!("{} why {}", sim(), quoted(folder))
-}
-
-/// Appends the `--check` flag that selects a check's violation.
-pub(super) fn about(command: &str, checker: &str) -> String {
-    format!("{command} --check {}", mettle_scenarios::checks::id(checker))
-}
-
 /// Returns all follow-up commands for a report. `again` is the command that reproduces its run.
 pub(super) fn commands(folder: &Path, again: &str) -> Commands {
-    let (replay, shrink, why) = (replay(folder), shrink(folder), why(folder));
-    Commands { again: again.to_owned(), shrink, why, replay }
+    Commands { again: again.to_owned(), ..Commands::of(sim(), folder) }
 }
 
 /// Returns only the reproduce command. This is for runs of real or custom servers, which `shrink`, `why` and `replay`
 /// do not support.
 pub(super) fn only(again: &str) -> Commands {
     Commands { again: again.to_owned(), ..Commands::default() }
-}
-
-/// Quotes a path as a single shell argument that cannot be mistaken for an option.
-pub(crate) fn quoted(path: &Path) -> String {
-    let mut path = path.display().to_string();
-    if path.starts_with('-') {
-        path.insert_str(0, "./");
-    }
-    shell_word(&path)
 }
 
 #[cfg(test)]
@@ -130,7 +113,7 @@ mod tests {
             let seen = String::from_utf8(shell.stdout).unwrap();
             assert_eq!(seen.trim_start_matches("./"), word, "{script}");
         }
-        assert_eq!(replay(Path::new("a b")), "cargo sim replay 'a b'");
+        assert_eq!(commands(Path::new("a b"), "").replay, "cargo sim replay 'a b'");
         assert_eq!(kept(Path::new("scenarios/x.json")), "cargo sim run scenarios/x.json");
     }
 

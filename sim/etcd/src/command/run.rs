@@ -1,9 +1,8 @@
 //! `run`: runs one scenario with one seed, prints the verdict and writes a report.
 
 use std::path::Path;
-use std::time::Duration;
 
-use mettle_reports::verdict::{Status, Verdict};
+use mettle_reports::verdict::Status;
 use mettle_scenarios::Plan;
 use mettle_scenarios::file::is_plan;
 use mettle_scenarios::planted::Plant;
@@ -13,111 +12,91 @@ use super::load::{load_plan, one_scenario, warn_of_retired};
 use super::output::show;
 use super::report_dir::{absolute, disambiguate, is_free, report_folder, saved_plan_report_dir};
 use super::{recorded, repro, shrink};
-use crate::args::RunArgs;
-use crate::console::{self, Console};
+use crate::args::{PlanArgs, RunArgs};
+use crate::console;
 use crate::error::HarnessError;
 use crate::parent::{self, Judged, Program, RunJob};
 
-/// Time limit for the automatic shrinking after a failure on a terminal.
-const SHRINK: Duration = Duration::from_secs(20);
-
 /// Runs a scenario or a saved plan once.
 pub(crate) fn run(args: &RunArgs, program: Program) -> Result<u8, HarnessError> {
-    let console = if args.quiet { Console::quiet() } else { Console::new(args.json) };
     warn_of_retired(args.plant.iter().map(|plant| plant.bug));
-    if is_plan(Path::new(&args.scenario)) {
-        return run_plan(args, program, console);
-    }
-    let (path, scenario) = one_scenario(&args.scenario)?;
-    let seed = match args.seed {
-        Some(seed) => seed,
-        None => drawn_seed()?,
+    let file = Path::new(&args.scenario);
+    let (plan, report, again) = if is_plan(file) {
+        // A saved plan is unaffected by changes to its scenario or to the planner.
+        recorded::require_server(file, program)?;
+        refuse_faults(program)?;
+        let plan = with_plants(load_plan(&args.scenario)?, &args.plant);
+        let seed = args.flags.seed.map(|seed| format!(" --seed {seed}")).unwrap_or_default();
+        let again =
+            repro::planted(repro::with_server(repro::kept(file), program) + &seed, &args.plant);
+        let plan = Plan { seed: args.flags.seed.unwrap_or(plan.seed), ..plan };
+        let report = saved_plan_report_dir(file, &plan, program);
+        (plan, report, again)
+    } else {
+        let (path, scenario) = one_scenario(&args.scenario, program.faults.1)?;
+        let seed = args.flags.seed.unwrap_or(0);
+        if let Some(drawn) = program.drawn(&scenario, seed) {
+            args.flags.console().text(&format!("drawn: {drawn}"));
+        }
+        let plan = program.plan(&scenario, seed, &args.plant);
+        let (report, again) =
+            (report_folder(&plan, program), repro::scenario(&path, &plan, program));
+        (plan, report, again)
     };
-    let begins = format!("sim=on {} seed={seed}", scenario.name);
-    console.text(&begins);
-    if args.quiet && args.seed.is_none() {
-        // If the run is killed, this is the only record of its seed.
-        Console::new(false).text(&begins);
-    }
-    if let Some(drawn) = program.drawn(&scenario, seed) {
-        console.text(&format!("drawn: {drawn}"));
-    }
-    let plan = program.plan(&scenario, seed, &args.plant);
     check_plants(&plan)?;
-    let report = args
-        .report_dir
-        .clone()
-        .unwrap_or_else(|| disambiguate(report_folder(None, &plan, program), program));
-    let repro = repro::scenario(&path, &plan, program);
-    finish(RunJob::by(program, plan), &report, &repro, args, console)
+    let report = args.flags.report_dir.clone().unwrap_or_else(|| disambiguate(report, program));
+    finish(RunJob::by(program, plan), &report, &again, args)
 }
 
-/// Runs a saved plan, which is unaffected by changes to its scenario or to the planner. `--plant` enables extra bugs,
-/// to check that the plan still catches the bug that it was saved for.
-fn run_plan(args: &RunArgs, program: Program, console: Console) -> Result<u8, HarnessError> {
-    let file = &args.scenario;
-    recorded::require_server(Path::new(file), program)?;
-    let mut plan = load_plan(file)?;
-    plan.seed = args.seed.unwrap_or(plan.seed);
-    plan.plants.extend(&args.plant);
+/// Describes the plan of a scenario and a seed.
+pub(crate) fn plan(args: &PlanArgs, program: Program) -> Result<String, HarnessError> {
+    let (_, scenario) = one_scenario(&args.scenario, program.faults.1)?;
+    warn_of_retired(args.plant.iter().map(|plant| plant.bug));
+    Ok(mettle_sweep::command::plan::text(
+        &program.plan(&scenario, args.flags.seed, &args.plant),
+        args.flags.json,
+    ))
+}
+
+/// Enables further planted bugs, as to check that a plan still catches the bug that it was saved for.
+pub(super) fn with_plants(mut plan: Plan, plants: &[Plant]) -> Plan {
+    plan.plants.extend(plants);
     plan.plants.sort_unstable();
     plan.plants.dedup();
-    check_plants(&plan)?;
-    console.text(&format!("sim=on {} seed={} (plan)", plan.scenario, plan.seed));
-    let file = Path::new(file);
-    let mut report = saved_plan_report_dir(file, &args.plant, program);
-    let mut again = repro::with_server(repro::kept(file), program);
-    if let Some(seed) = args.seed {
-        // A run with another seed must not overwrite the report of the plan's own seed.
-        report.as_mut_os_string().push(format!("-seed-{seed}"));
-        again = format!("{again} --seed {seed}");
-    }
-    let report = args.report_dir.clone().unwrap_or_else(|| disambiguate(report, program));
-    finish(RunJob::by(program, plan), &report, &repro::planted(again, &args.plant), args, console)
+    plan
+}
+
+/// Rejects `--faults` for a plan.
+pub(super) fn refuse_faults(program: Program) -> Result<(), HarnessError> {
+    let refusal =
+        || HarnessError::Usage("a saved plan has its own faults: remove `--faults`".to_owned());
+    program.faults.1.is_empty().then_some(()).ok_or_else(refusal)
 }
 
 /// Runs a plan, prints its verdict and returns the exit code.
-fn finish(
-    mut job: RunJob,
-    report: &Path,
-    repro: &str,
-    args: &RunArgs,
-    console: Console,
-) -> Result<u8, HarnessError> {
+fn finish(mut job: RunJob, report: &Path, repro: &str, args: &RunArgs) -> Result<u8, HarnessError> {
     is_free(report)?;
-    let log = args.log.filter();
+    let (console, commands) = (args.flags.console(), repro::commands(report, repro));
     job.report = Some(absolute(report)?);
-    job.commands = Some(repro::commands(report, repro));
-    job.forward.stderr = log.is_some().then_some(console::warn);
-    job.log = log;
+    job.commands = Some(commands.clone());
+    job.log = args.log.filter(args.flags.verbose);
+    job.forward.stderr = job.log.is_some().then_some(console::warn);
     let (judged, cost) = parent::run_judged(&job);
     let Judged { verdict, unwritten, .. } = judged.map_err(|cause| cause.of_run(repro))?;
-    let console = console.with_verbose(args.log.verbose);
-    show(&verdict, cost, report, repro::commands(report, repro), job.program, console)?;
+    show(&verdict, cost, report, &commands, job.program, console)?;
     if let Some(reason) = unwritten {
         return Err(HarnessError::NoReportLeft { reason });
     }
-    let has_failed = matches!(verdict.verdict, Status::Broken | Status::NoConvergence);
-    if has_failed && !args.no_shrink && !args.json && !args.quiet && console::is_terminal() {
-        shrunk(&verdict, report, job.program, console);
+    if matches!(verdict.verdict, Status::Broken | Status::NoConvergence)
+        && let Some(time) = args.flags.begin_shrinking()
+    {
+        match shrink::quietly(report, None, pool::cores(), time, job.program) {
+            Ok(shrunk) => console.verdict(&shrunk.view),
+            // Shrinking is best effort, and must not change the exit code.
+            Err(error) => console::warn(&format!("not shrunk: {error}")),
+        }
     }
     Ok(verdict.verdict.exit_code())
-}
-
-/// Shrinks a failed run while the user reads its summary, and prints the result.
-fn shrunk(verdict: &Verdict, report: &Path, program: Program, console: Console) {
-    let checker = verdict.checker.as_deref().unwrap_or_default();
-    console.text(&format!("shrinking for at most {} s; press Ctrl-C to stop", SHRINK.as_secs()));
-    match shrink::quietly(report, checker, pool::cores(), SHRINK, program) {
-        Ok(shrunk) => {
-            let so_far =
-                if shrunk.complete { "" } else { " so far; the shrink command above resumes" };
-            console
-                .text(&format!("smallest run that fails the same way{so_far}\n{}", shrunk.story));
-        }
-        // Shrinking is best effort, and must not change the exit code.
-        Err(error) => console::warn(&format!("not shrunk: {error}")),
-    }
 }
 
 /// Rejects a planted bug on a member that the cluster does not have.

@@ -13,7 +13,7 @@ use crate::parent::Program;
 /// Runs each seed twice, and prints the event hash or the first difference.
 pub(crate) fn same(args: &SameArgs, program: Program) -> Result<u8, HarnessError> {
     let console = Console::new(false);
-    let loaded = scenarios(&args.scenarios)?;
+    let loaded = scenarios(&args.scenarios, &[])?;
     let seeds = args.seeds();
     let (mut same, mut different) = (0, 0);
     for (path, scenario) in &loaded {
@@ -21,7 +21,7 @@ pub(crate) fn same(args: &SameArgs, program: Program) -> Result<u8, HarnessError
             let plan = program.plan(scenario, seed, &[]);
             let repro = super::repro::scenario(path, &plan, program);
             let twice = determinism::run(&plan, program).map_err(|cause| cause.of_run(&repro))?;
-            let run = format!("sim=on {} seed={seed} (twice)", scenario.name);
+            let run = format!("{} seed={seed} (twice)", scenario.name);
             if twice.same() {
                 same += 1;
                 console.text(&format!("{run}: same: event hash {}", twice.hash()));

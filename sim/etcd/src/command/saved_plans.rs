@@ -114,7 +114,7 @@ pub(super) fn keep(bug: Bug, report: &Path) -> Result<(), HarnessError> {
     let Some(path) = bug.saved_plans().into_iter().next().filter(|_| has_its_backend) else {
         return Ok(());
     };
-    match save::write(&plan, &path) {
+    match save::write(&plan, &path, None) {
         Err(HarnessError::PlanTooLarge { .. }) => Ok(()),
         written => written,
     }
@@ -122,7 +122,7 @@ pub(super) fn keep(bug: Bug, report: &Path) -> Result<(), HarnessError> {
 
 /// Saves the plan with the seed that caught its bug. If there is none or the plan is too large, finds a new plan.
 fn rewrite(args: &PlantedArgs, row: &mut Row, console: Console) -> Result<(), HarnessError> {
-    match row.caught.as_ref().map(|plan| save::write(plan, &row.plan)) {
+    match row.caught.as_ref().map(|plan| save::write(plan, &row.plan, None)) {
         None | Some(Err(HarnessError::PlanTooLarge { .. })) => {}
         Some(written) => return written,
     }
@@ -132,7 +132,7 @@ fn rewrite(args: &PlantedArgs, row: &mut Row, console: Console) -> Result<(), Ha
     console.text(&format!("renewing {}", row.plan.display()));
     let old = read(&row.plan, NAMES).ok();
     if let Some(plan) = renew(&args.hunt, row.bug, old)? {
-        save::write(&plan, &row.plan)?;
+        save::write(&plan, &row.plan, None)?;
         *row = tried(row.bug, &row.plan);
     } else {
         let (path, bug) = (row.plan.display(), row.bug);
@@ -205,7 +205,7 @@ fn summary(rows: &[Row]) -> String {
     let retired = rows.iter().filter(|row| row.bug.is_retired()).count();
     let passed = good.iter().filter(|row| row.bug.is_retired()).count();
     let mut lines = vec![format!(
-        "sim=on saved plans that fail with their bug and pass without it: {} of {}; {moved} needed another seed",
+        "saved plans that fail with their bug and pass without it: {} of {}; {moved} needed another seed",
         good.len() - passed,
         rows.len() - retired
     )];
@@ -239,7 +239,7 @@ mod tests {
         let rows = [row("R1", 1, None), row("R2", 64, Some("it is stale")), row("C1", 3, None)];
         assert_eq!(
             summary(&rows),
-            "sim=on saved plans that fail with their bug and pass without it: 2 of 3; 1 needed another seed\n  \
+            "saved plans that fail with their bug and pass without it: 2 of 3; 1 needed another seed\n  \
              R2   it is stale\n  remedy: cargo sim planted --saved --renew R2"
         );
     }

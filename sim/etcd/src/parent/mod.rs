@@ -6,14 +6,7 @@
 mod process;
 mod program;
 
-use mettle_sweep::Interrupt;
-
 pub(crate) use crate::child::{ChildResult, FaultActivation, Judged};
-use crate::error::HarnessError;
+
 pub(crate) use process::{RunEnd, RunJob, check_report, listed, run, run_judged};
 pub(crate) use program::{Program, current_binary};
-
-/// Returns the flag that Ctrl-C or SIGTERM sets from now on, instead of ending the process.
-pub(crate) fn interrupt() -> Result<Interrupt, HarnessError> {
-    Interrupt::install().map_err(|cause| HarnessError::NoSignals { cause })
-}

@@ -1,5 +1,7 @@
 //! Selects the executable for child processes: the simulator binary, or a test binary that re-executes itself.
 
+use mettle_scenarios::fault::list;
+use mettle_sweep::flags::FaultList;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
@@ -26,18 +28,35 @@ pub(crate) struct Program {
     pub(crate) executables: Option<&'static Programs>,
     /// The value of `--known`, and the list that it names.
     pub(crate) known: Option<&'static (PathBuf, Known)>,
+    /// The value of `--faults`, and the kinds that it names.
+    pub(crate) faults: (&'static str, &'static [&'static str]),
 }
 
 impl Program {
     /// The simulator binary, with Mettle's server.
     pub(crate) const SIMULATOR: Program =
-        Program { test: None, probes: NAMES, executables: None, known: None };
+        Program { test: None, probes: NAMES, executables: None, known: None, faults: ("", &[]) };
 
     /// Returns the simulator binary with these executables as its server, if there are any.
     pub(crate) fn testing(executables: &Programs) -> Result<Program, HarnessError> {
         // A command makes this choice once or twice, so the leak is bounded.
         let executables = executables.find()?.map(|found| &*Box::leak(Box::new(found)));
         Ok(Program { executables, ..Program::SIMULATOR })
+    }
+
+    /// Applies `--faults`.
+    pub(crate) fn drawing(self, flag: &FaultList) -> Result<Program, HarnessError> {
+        let Some(text) = &flag.faults else { return Ok(self) };
+        let wrong = |why| HarnessError::Usage(format!("in `--faults`: {why}"));
+        let kinds = list::words(text)
+            .map(list::kinds)
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(wrong)?
+            .concat();
+        if kinds.is_empty() {
+            return Err(wrong("no kind of fault is named: write `all`, or a list".to_owned()));
+        }
+        Ok(Program { faults: (text.clone().leak(), kinds.leak()), ..self })
     }
 
     /// Returns the arguments that select the server and the known failures in a child.

@@ -1,5 +1,8 @@
 //! Finds the first failing seed of a test's simulation and shrinks its run.
 
+use mettle_reports::commands::Commands;
+use mettle_reports::excerpt::Excerpt;
+use mettle_reports::view;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
@@ -123,24 +126,26 @@ impl Failing {
         let small = folder.join("smallest");
         let shrunk =
             command::shrink_of_test(plan, &checker, &small, program, simulation.shrink_timeout);
-        let head = format!(
-            "seed {} fails: {}: {reason}",
-            verdict.seed,
-            mettle_scenarios::checks::id(&checker)
-        );
         let (report, smallest, page) = match shrunk {
             Ok(shrunk) => {
-                let mettle_sweep::PlanSize { faults, operations, .. } = shrunk.left;
-                (small, Some(Smallest { faults, operations }), shrunk.page)
+                let mettle_sweep::PlanSize { faults, operations, .. } = shrunk.smallest.left;
+                (small, Some(Smallest { faults, operations }), shrunk.view.to_string())
             }
             // For example, a run that failed for too little activity cannot be shrunk.
             Err(why) => {
-                let page = folder.join("index.html");
-                let why = format!("not shrunk: {why}\n  report     {}", page.display());
-                (folder, None, why)
+                let mut view = view::with_report(
+                    &verdict,
+                    None,
+                    Excerpt::read(&folder),
+                    &folder,
+                    &Commands::default(),
+                );
+                view.rows.retain(|(label, _)| *label != "reproduce");
+                view.rows.push(("not shrunk", why.to_string()));
+                (folder, None, view.to_string())
             }
         };
-        let page = format!("{head}\n\n{page}");
+
         Failure { seed: verdict.seed, checker, reason, smallest, report, page }
     }
 }

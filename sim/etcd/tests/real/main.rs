@@ -83,7 +83,7 @@ fn members_and_runs_can_be_chosen() {
     for (seed, line) in (1_u64..).zip(lines.lines()) {
         let verdict: Value = serde_json::from_str(line).unwrap();
         assert_eq!(verdict["seed"], seed);
-        let report = folder.join(format!("report/smoke-basic-1-{seed}"));
+        let report = folder.join(format!("report/seed-{seed}"));
         let findings = &read(&report.join("verdict.json"))["findings"];
         assert!(verdict["verdict"] == "pass" || was_slow(findings), "{said}");
         let plan = read(&report.join("plan.json"));

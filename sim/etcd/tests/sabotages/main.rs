@@ -146,6 +146,7 @@ fn passes(story: &SweepSpec) -> Result<(), Failed> {
 fn complaint(story: &SweepSpec, sabotage: Option<&str>) -> Result<Option<String>, Failed> {
     let mut sweep = Command::new(simulator()?);
     sweep.arg("sweep").arg(story.path()).args(["--seeds", story.seeds, "--jobs", "1", "--json"]);
+    sweep.args(["--keep-going", "--shrink-seconds", "0"]);
     let output = output(sweep.env(VARIABLE, sabotage.unwrap_or_default()))?;
     let summary: serde_json::Value = serde_json::from_slice(&output.stdout)
         .map_err(|error| format!("{error} in the JSON output of {}", describe(&sweep, &output)))?;

@@ -2,6 +2,7 @@
 
 use mettle_testing::Failed;
 
+use super::session::value_at;
 use super::simulated::root;
 use super::workspace::Workspace;
 
@@ -24,9 +25,9 @@ pub(super) fn are_shown() -> Result<(), Failed> {
     let expected = ["tester→proxy call", "proxy→relay call", "start m31 (", "operator→m31 call"];
     has_all(&dir.run("replay report --only rpc,fault", 0)?.out, &expected)?;
     has_all(&dir.read("report/index.html").unwrap_or_default(), &expected)?;
-    let of_proxy = dir.run("replay report --only rpc --member proxy", 0)?.out;
+    let of_proxy = dir.run("replay report --only rpc --node proxy", 0)?.out;
     if of_proxy.is_empty() || of_proxy.lines().any(|it| !it.contains("proxy")) {
-        return Err(format!("--member proxy lists:\n{of_proxy}").into());
+        return Err(format!("--node proxy lists:\n{of_proxy}").into());
     }
     dir.remove()
 }
@@ -39,6 +40,8 @@ pub(super) fn shrinks(bug: &str, left: &str, event: &str) -> Result<(), Failed> 
     let run = |seed: u64| format!("run plan.json --seed {seed} --plant {bug} --report-dir report");
     (1..=64).find(|seed| dir.run(&run(*seed), 1).is_ok()).ok_or("no seed catches the bug")?;
     has_all(&dir.run("shrink report --report-dir shrunk", 1)?.out, &[left])?;
-    has_all(&dir.run("why shrunk", 1)?.out, &["before the violation", event])?;
+    let why = dir.run("why shrunk --json", 1)?;
+    value_at(&why.out, "/story/0").ok_or("`why` shows no event before the violation")?;
+    has_all(&why.err, &[event])?;
     dir.remove()
 }

@@ -1,6 +1,5 @@
 //! Tests that results record their build, and that commands reject a report whose run they cannot reproduce.
 
-use std::io::{BufRead as _, BufReader};
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -27,7 +26,12 @@ pub(super) fn are_named() -> Result<(), Failed> {
     holds(compiler, "rustc 1.")?;
     let failure = workspace.run(&FAILS.replace(" --quiet", ""), 1)?.out;
     holds(&failure, &format!("--plant R2  # build {commit}, {compiler}"))?;
-    let object = workspace.run("sweep r/plan.json --seeds 3,9 --junit j.xml --json", 1)?.out;
+    let object = workspace
+        .run(
+            "sweep r/plan.json --seeds 3,9 --keep-going --shrink-seconds 0 --junit j.xml --json",
+            1,
+        )?
+        .out;
     holds(&object, r#""seeds":"3,9""#)?;
     holds(&object, compiler)?;
     for file in ["r/verdict.json", "r/plan.json", "r/index.html", "j.xml"] {
@@ -55,6 +59,7 @@ pub(super) fn another_run_is_refused() -> Result<(), Failed> {
     for command in commands {
         let said = workspace.run(command, 4)?;
         holds(&said.err, "run `git checkout abc123` and build with rustc 1.0.0")?;
+        holds(&said.err, " verify r\n")?;
     }
     holds(&workspace.run("replay r --force", 1)?.err, "not the run that the report recorded")?;
     verdict["system"] = json!("their::Store");
@@ -68,17 +73,14 @@ pub(super) fn another_run_is_refused() -> Result<(), Failed> {
     workspace.remove()
 }
 
-/// The seed is printed before the run, and the child does not outlive its parent.
 #[allow(clippy::disallowed_methods, reason = "real processes take real time")]
-pub(super) fn a_killed_run_leaves_its_seed_and_no_child() -> Result<(), Failed> {
+pub(super) fn a_killed_run_leaves_no_child() -> Result<(), Failed> {
     let workspace = Workspace::new("killed run")?;
     workspace
         .write("long.toml", "title = 't'\nwhy = 'w'\n[cluster]\n[traffic]\nduration = '1h'")?;
     let mut command = Command::new(simulator()?);
     command.args(["run", "long.toml", "--quiet"]).current_dir(workspace.path());
-    let mut parent = command.stdout(Stdio::piped()).spawn()?;
-    let first =
-        BufReader::new(parent.stdout.take().ok_or("piped")?).lines().next().ok_or("no line")??;
+    let mut parent = command.stdout(Stdio::null()).spawn()?;
     let report = workspace.path().join("target").display().to_string();
     let has_child = || {
         let processes = std::fs::read_dir("/proc").into_iter().flatten().flatten();
@@ -94,9 +96,17 @@ pub(super) fn a_killed_run_leaves_its_seed_and_no_child() -> Result<(), Failed> 
     let had_child = becomes(true);
     parent.kill()?;
     parent.wait()?;
-    holds(&first, " seed=")?;
     if !had_child || !becomes(false) {
         return Err(format!("the child ran: {had_child}; it still runs: {}", has_child()).into());
+    }
+    workspace.remove()
+}
+
+pub(super) fn a_system_file_is_refused() -> Result<(), Failed> {
+    let workspace = Workspace::new("system file")?;
+    workspace.write("system.toml", "[role.db]\ncommand = 'db'")?;
+    for words in ["run system.toml --seed 3", "sweep system.toml --seeds 0..5"] {
+        holds(&workspace.run(words, 4)?.err, &format!("\n  remedy: mettle {words}\n"))?;
     }
     workspace.remove()
 }

@@ -2,13 +2,21 @@
 //!
 //! `manual` fails if the manual mentions a command or flag that is missing here.
 
+use mettle_scenarios::Plan;
+use mettle_scenarios::fault::list;
+use mettle_server::probe::NAMES;
+
 use super::session::Expect::{File, Json, Stderr, Stdout, That};
 use super::session::{Line, Session, value_at};
 
+/// What `replay` says if it has reproduced the run.
+pub(super) const SAME_RUN: &str = "the same as recorded, with the same hash and verdict";
+
 /// The fast command sequences. Each is one test.
-pub(super) static SESSIONS: [Session; 7] = [
+pub(super) static SESSIONS: [Session; 8] = [
     Session { name: "without a run", lines: WITHOUT_A_RUN },
     Session { name: "run and replay", lines: RUN_AND_REPLAY },
+    Session { name: "a list of faults", lines: FAULT_LIST },
     Session { name: "same", lines: SAME },
     Session { name: "shards of a sweep", lines: SHARDS },
     Session { name: "limits of a sweep", lines: BOUNDS },
@@ -41,7 +49,7 @@ const WITHOUT_A_RUN: &[Line] = &[
     Line {
         words: "plan faults/mine --seed 7",
         code: 0,
-        expected: &[Stdout("faults/mine  seed 7  3 members"), Stdout("partition of ")],
+        expected: &[Stdout("faults/mine  seed 7  3 nodes"), Stdout("partition of ")],
     },
     Line {
         words: "plan faults/mine --seed 7 --json",
@@ -70,7 +78,7 @@ const RUN_AND_REPLAY: &[Line] = &[
     Line {
         words: "run smoke/basic-1 --seed 2 --verbose",
         code: 0,
-        expected: &[Stderr(" m1  log   "), Stdout("not checked in the history: ")],
+        expected: &[Stderr(" m1  log   "), Stdout("\n  not checked  in the history: ")],
     },
     Line {
         words: "run smoke/basic-3 --seed 2 --json --report-dir passed",
@@ -102,11 +110,7 @@ const RUN_AND_REPLAY: &[Line] = &[
         code: 4,
         expected: &[Stderr("the limit for a saved plan is 50000")],
     },
-    Line {
-        words: "replay passed",
-        code: 0,
-        expected: &[Stdout("same hash and same verdict as recorded")],
-    },
+    Line { words: "replay passed", code: 0, expected: &[Stdout(SAME_RUN)] },
     Line {
         words: "replay passed --at 2s",
         code: 0,
@@ -116,7 +120,7 @@ const RUN_AND_REPLAY: &[Line] = &[
         ],
     },
     Line {
-        words: "replay passed --event 1000 --member m2",
+        words: "replay passed --event 1000 --node m2",
         code: 0,
         expected: &[
             That("the run stops soon after event 1000", stops_at_event_1000),
@@ -124,13 +128,36 @@ const RUN_AND_REPLAY: &[Line] = &[
         ],
     },
     Line {
-        words: "replay passed --from 3s --to 4s --member m2 --only raft,disk",
+        words: "replay passed --from 3s --to 4s --node m2 --only raft,disk",
         code: 0,
         expected: &[
             Stdout(" m2  raft "),
             Stdout(" m2  disk "),
             That("no other event is listed", is_in_window),
         ],
+    },
+];
+
+const FAULT_LIST: &[Line] = &[
+    Line {
+        words: "plan swarm/everything --seed 3 --json",
+        code: 0,
+        expected: &[That("other faults are drawn too", |plan| !has_only_listed_faults(plan))],
+    },
+    Line {
+        words: "plan swarm/everything --seed 3 --faults kill,clock --json",
+        code: 0,
+        expected: &[That("only kills and clock faults are drawn", has_only_listed_faults)],
+    },
+    Line {
+        words: "sweep swarm/everything --seeds 3 --faults netwrok",
+        code: 4,
+        expected: &[Stderr("did you mean `network`")],
+    },
+    Line {
+        words: "run scenarios/planted/plans/R2.json --faults kill",
+        code: 4,
+        expected: &[Stderr("a saved plan has its own faults")],
     },
 ];
 
@@ -163,13 +190,13 @@ const SHARDS: &[Line] = &[
         code: 3,
         expected: &[
             Stdout("shard 2/2 is missing"),
-            File("target/reports/sweep.html", "shard 2/2 is missing"),
+            File("target/simulations/sweep.html", "shard 2/2 is missing"),
         ],
     },
     Line {
         words: "sweep smoke/basic-1 --seeds 1..4 --shard 2/2 --checkpoint kept/2 --same 100% --junit 2.xml",
         code: 0,
-        expected: &[Stdout("1 run: 1 pass"), File("2.xml", "name=\"seed 2\"")],
+        expected: &[Stdout("PASS  smoke/basic-1: 1 run passed "), File("2.xml", "name=\"seed 2\"")],
     },
     Line {
         words: "merge kept/1 kept/2 --junit all.xml --json",
@@ -184,7 +211,7 @@ const SHARDS: &[Line] = &[
 
 const BOUNDS: &[Line] = &[
     Line {
-        words: "sweep search/raft-core --seeds 1..2 --plant late_response_confirms_read --nightly nights",
+        words: "sweep search/raft-core --seeds 1..2 --plant late_response_confirms_read --nightly nights --shrink-seconds 0",
         code: 1,
         expected: &[
             Stdout("in the Raft core alone, shrunk from"),
@@ -206,7 +233,7 @@ const BOUNDS: &[Line] = &[
         ],
     },
     Line {
-        words: "sweep planted/ack-before-durable --seeds 1..20 --plant R2 --max-failures 1 --jobs 1 --json --junit j.xml",
+        words: "sweep planted/ack-before-durable --seeds 1..20 --plant R2 --max-failures 1 --shrink-seconds 0 --jobs 1 --json --junit j.xml",
         code: 1,
         expected: &[
             Json("/stopped/max_failures", "1"),
@@ -217,14 +244,15 @@ const BOUNDS: &[Line] = &[
 ];
 
 const SWEEP_SHRINKS: &[Line] = &[Line {
-    words: "sweep planted/ack-before-durable --seeds 1..2 --plant R2 --shrink --report-dir failed",
+    words: "sweep planted/ack-before-durable --seeds 1..2 --plant R2 --report-dir failed",
     code: 1,
     expected: &[
-        File("failed/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
-        Stdout(" run target/shrunk/planted-ack-before-durable-1-R2/plan.json"),
-        Stdout("page failed/sweep.html"),
-        File("failed/sweep.html", "\"../target/shrunk/planted-ack-before-durable-1-R2/index.html"),
-        File("target/shrunk/planted-ack-before-durable-1-R2/verdict.json", "\"broken\""),
+        File("failed/seed-1/verdict.json", "\"broken\""),
+        Stdout(" run failed/seed-1/smallest/plan.json"),
+        Stdout("\n  page         failed/sweep.html"),
+        File("failed/sweep.html", "\"seed-1/smallest/index.html"),
+        File("failed/seed-1/smallest/verdict.json", "\"broken\""),
+        File("failed/seed-1/smallest/failure-rate.json", "\"linearizability\""),
     ],
 }];
 
@@ -242,7 +270,11 @@ const AFTER_A_FAILURE: &[Line] = &[
     Line {
         words: "shrink failed --check linearizability --max-seconds 1",
         code: 1,
-        expected: &[Stdout("\n  linearizability"), Stdout("; rerun the command to resume")],
+        expected: &[
+            Stdout("BROKEN: lost write (linearizability"),
+            Stdout("stopped by --max-seconds"),
+            Stdout("\n  resume "),
+        ],
     },
     Line {
         words: "why failed --check linearizability --max-seconds 2 --json",
@@ -253,14 +285,18 @@ const AFTER_A_FAILURE: &[Line] = &[
 
 const CRASHES: &[Line] = &[
     Line {
-        words: "crashes crashes/compaction --seed 2 --max-runs 3 --json",
+        words: "sweep crashes/compaction --seeds 2 --crash-points 3 --json",
         code: 0,
-        expected: &[Json("/runs", "7"), Stderr("crash points within recoveries: ")],
+        // One run counts the operations, three crash once, and three crash again during the recovery.
+        expected: &[Json("/runs", "7"), Json("/pass", "7")],
     },
     Line {
-        words: "crashes crashes/wal-recycling --plant M10 --once --max-runs 100",
+        words: "sweep crashes/wal-recycling --seeds 1 --plant M10 --crash-points 100 --shrink-seconds 0",
         code: 1,
-        expected: &[Stdout("m1 at operation "), Stdout("shrink target/reports/crashes-wal-")],
+        expected: &[
+            Stdout("fault: crash point m1"),
+            Stdout(" shrink target/simulations/crashes-wal-recycling-M10/seed-1-m1-"),
+        ],
     },
 ];
 
@@ -288,6 +324,16 @@ const PLANTED: &[Line] = &[
 
 fn is_the_schema(text: &str) -> bool {
     text.trim_end() == include_str!("../../../../scenarios/schema.json").trim_end()
+}
+
+/// Ignores what other keys of the swarm add, such as maintenance and drills.
+fn has_only_listed_faults(plan: &str) -> bool {
+    let plan = Plan::parse("plan", plan, NAMES).expect("the output is a plan");
+    let is_listed = |kind: &str| kind == "kill" || kind.starts_with("clock_");
+    let all = list::kinds(list::ALL).expect("it is a list");
+    let kinds = plan.faults.iter().map(|it| it.fault.word());
+    let drawn: Vec<&str> = kinds.filter(|kind| all.contains(kind)).collect();
+    drawn.contains(&"kill") && drawn.into_iter().all(is_listed)
 }
 
 /// Returns the members that have a column in the state table of a stopped replay.

@@ -34,7 +34,8 @@ fn availability() -> Result<(), Failed> {
     let dir = workspace("untested", cut)?;
     let text = dir.run("run s.toml --seed 1 --report-dir r", 0)?.out;
     let (passed, untested) = text.split_once("not tested").unwrap_or_default();
-    require(!passed.contains("availability") && untested.contains(" availability;"), &text)?;
+    let is_untested = untested.lines().next().is_some_and(|row| row.contains(" availability"));
+    require(!passed.contains("availability") && is_untested, &text)?;
     let trace = dir.read("r/trace.ndjson").unwrap_or_default();
     require(trace.contains("isolate begins: m1 | m2 | m3"), "the trace lacks the sides")?;
     dir.remove()
@@ -62,7 +63,7 @@ fn written_fault() -> Result<(), Failed> {
     let expected = "passed 1 run, but step 1 of [[fault]] 2 (`kill`) worked in none";
     for command in ["sweep s.toml --seeds 1..2 --checkpoint kept", "merge kept"] {
         let text = dir.run(command, 3)?.out;
-        require(text.contains(expected) && text.contains("faults of 1 kind"), &text)?;
+        require(text.contains(expected) && text.contains("faults       kill ×1"), &text)?;
     }
     // No member reads its WAL in that time, and no floor says that firing is enough.
     let idle = "fault = [{ kind = 'read_error', files = 'wal', at = '3s', for = '1ms' }]";

@@ -3,9 +3,11 @@
 
 use mettle_testing::needs::ETCD;
 use mettle_testing::{Failed, Need, Test};
+use serde_json::json;
 
+use super::commands::SAME_RUN;
 use super::session::Expect::{File, Stderr, Stdout};
-use super::session::{Line, Session};
+use super::session::{Line, Session, value_at};
 use super::workspace::Workspace;
 
 const PTRACE: Need = Need {
@@ -24,15 +26,15 @@ pub(super) static SESSION: Session = Session {
             words: "run etcd/applied-twice --server etcd --seed 1 --report-dir report",
             code: 0,
             expected: &[
-                Stdout("server     executable 3."),
-                Stdout("crash at 1 of 1"),
+                Stdout("  seed 1  (executable 3."),
+                Stdout("crash_at ×1"),
                 File("report/verdict.json", "Raft's messages"),
                 File("report/verdict.json", "observe.committed_on_a_durable_quorum"),
                 File("report/server.json", "\"hashes\""),
                 File("report/log.txt", "defragmenting"),
             ],
         },
-        Line { words: "replay report", code: 0, expected: &[Stdout("same hash and same verdict")] },
+        Line { words: "replay report", code: 0, expected: &[Stdout(SAME_RUN)] },
         Line { words: "export report disks", code: 0, expected: &[Stdout("disks/m1")] },
         Line { words: "export report disks", code: 4, expected: &[Stderr("not empty")] },
         Line {
@@ -103,16 +105,17 @@ const ON_NEWER_RELEASES: [(&str, i32, &str); 6] = [
     ("etcd/sorted-stream --server @6", 0, "PASS"),
     ("etcd/two-snapshots --server @7", 1, "snapshot backend"),
     ("etcd/frozen-goroutine --server @7", 0, "PASS"),
-    ("etcd/rolling-upgrade --server @6 --swap-server @7", 0, "swap server 2 of 2 (2 with effect)"),
-    ("etcd/downgrade --server @7 --swap-server @6", 0, "downgrade 1 of 1 (1 with effect)"),
+    ("etcd/rolling-upgrade --server @6 --swap-server @7", 0, "swap_server ×2"),
+    ("etcd/downgrade --server @7 --swap-server @6", 0, "downgrade ×1"),
 ];
 
-pub(super) fn tests() -> [Test; 4] {
+pub(super) fn tests() -> [Test; 5] {
     let which = |test: Test| test.needs(&[ETCD, PTRACE]);
     [
         which(Test::new(format!("executables::{}", SESSION.name), || SESSION.run())),
         which(Test::new("executables::a replay refuses a changed file", changed_file_is_refused)),
         which(Test::new("executables::an unsynced WAL has data to lose", unsynced_wal_is_lost)),
+        Test::new("executables::an old report keeps its file system", strict_posix_is_unordered),
         Test::new("executables::etcd 3.6 and 3.7", newer_releases).needs(&[NEWER_RELEASES, PTRACE]),
     ]
 }
@@ -123,7 +126,8 @@ fn newer_releases() -> Result<(), Failed> {
     for (words, code, part) in ON_NEWER_RELEASES {
         let words = format!("run {} --seed 1", words.replace("@6", &six).replace("@7", &seven));
         let output = workspace.run(&words, code)?.out;
-        if !output.split_whitespace().collect::<Vec<_>>().join(" ").contains(part) {
+        // A count is followed by parentheses only if some of its faults had no effect.
+        if !output.contains(part) || part.contains('×') && output.contains(&format!("{part} (")) {
             return Err(output.into());
         }
     }
@@ -133,7 +137,7 @@ fn newer_releases() -> Result<(), Failed> {
 fn changed_file_is_refused() -> Result<(), Failed> {
     let workspace = Workspace::new("changed file")?;
     let run = "run etcd/applied-twice --server etcd --server-file key --seed 1";
-    let report = "target/reports/etcd-applied-twice-1-etcd";
+    let report = "target/simulations/etcd-applied-twice-etcd/seed-1";
     // Only a run with the same files replaces the report.
     for (key, suffix) in [("old", "/"), ("old", "/"), ("new", "-")] {
         workspace.write("key", key)?;
@@ -145,6 +149,21 @@ fn changed_file_is_refused() -> Result<(), Failed> {
     let error = workspace.run(&format!("replay {report}"), 4)?.err;
     if !error.contains("key is missing, or is not the file that the report recorded") {
         return Err(error.into());
+    }
+    workspace.remove()
+}
+
+/// Older reports record `--file-system unordered` as `strict_posix`. The refusal shows what the report selects.
+fn strict_posix_is_unordered() -> Result<(), Failed> {
+    let workspace = Workspace::new("strict posix")?;
+    workspace.write("r/verdict.json", "{}")?;
+    for (is_strict, flags) in [(true, " '--file-system=unordered'"), (false, "")] {
+        let manifest = json!({ "server": ["/bin/etcd"], "strict_posix": is_strict, "hashes": {} });
+        workspace.write("r/server.json", &manifest.to_string())?;
+        let error = workspace.run("run r/plan.json", 4)?.err;
+        if !error.contains(&format!("pass `--server /bin/etcd{flags}`")) {
+            return Err(error.into());
+        }
     }
     workspace.remove()
 }
@@ -163,8 +182,9 @@ fault = [
 fn unsynced_wal_is_lost() -> Result<(), Failed> {
     let workspace = Workspace::new("unsynced WAL")?;
     workspace.write("unsynced.toml", UNSYNCED)?;
-    let output = workspace.run("run unsynced.toml --server etcd --seed 1", 0)?.out;
-    if !output.contains("power loss 2 of 2 (2 with effect)") {
+    let output = workspace.run("run unsynced.toml --server etcd --seed 1 --json", 0)?.out;
+    let count = |key| value_at(&output, &format!("/faults/0/{key}"));
+    if ["fired", "effect"].map(count) != [Some(2.into()), Some(2.into())] {
         return Err(output.into());
     }
     workspace.remove()

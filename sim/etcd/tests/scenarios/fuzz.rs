@@ -42,7 +42,8 @@ fn source_hash() -> Result<String, Failed> {
 /// On failure, lists the reason and the reproduce command of each failed run.
 fn sweep(shard: &str) -> Result<(), Failed> {
     let mut sweep = Command::new(simulator()?);
-    sweep.args(["sweep", "--shard", shard, "--jobs", "1", "--json", "--seeds"]);
+    sweep.args(["sweep", "--keep-going", "--shrink-seconds", "0"]);
+    sweep.args(["--shard", shard, "--jobs", "1", "--json", "--seeds"]);
     match mettle_scenarios::seeds::from_env()? {
         Some(seeds) => sweep.arg(format!("{seeds:?}")),
         None => sweep.arg(format!("0..{RUNS}")).args(["--fresh", "--seed-base", &source_hash()?]),

@@ -20,16 +20,10 @@ pub(super) fn first_failure() -> Result<(), Failed> {
     let (introduction, example) = readme.split_once(EXAMPLE).ok_or("README has no example")?;
     check_all(&typed(introduction), |words| stdout_of(words, 0))?;
     let example = typed(example.split("\n## ").next().unwrap_or_default());
-    let folder = |place: &str| {
-        let mut words = example.iter().flat_map(|typed| typed.command.split_whitespace());
-        words
-            .find(|word| word.starts_with(place))
-            .ok_or_else(|| format!("the example names no directory under {place}"))
-    };
-    let (report, shrunk) = (folder("target/reports/")?, folder("target/shrunk/")?);
-    for folder in [report, shrunk] {
-        let _ = std::fs::remove_dir_all(root().join(folder));
-    }
+    let mut words = example.iter().flat_map(|typed| typed.command.split_whitespace());
+    let report = words.find(|word| word.starts_with("target/simulations/"));
+    let report = report.ok_or("the example names no report")?.trim_end_matches("/smallest");
+    let _ = std::fs::remove_dir_all(root().join(report));
     check_all(&example, says)?;
     for more in ["", " --only log"] {
         says(&format!("replay {report}{more}"))?;

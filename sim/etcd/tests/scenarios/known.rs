@@ -2,6 +2,7 @@
 
 use mettle_testing::Failed;
 
+use super::commands::SAME_RUN;
 use super::workspace::Workspace;
 
 /// M15 breaks the first range, and M20 the second.
@@ -51,14 +52,14 @@ pub(super) fn only_the_listed_bug_passes() -> Result<(), Failed> {
     let both =
         "run open/count --seed 1 --plant M15 --plant M20 --known list.toml --report-dir second";
     contains(&workspace.run(both, 1)?.out, "min_create_revision")?;
-    contains(&workspace.run("replay second", 1)?.out, "same hash and same verdict")?;
+    contains(&workspace.run("replay second", 1)?.out, SAME_RUN)?;
     workspace.remove()
 }
 
 pub(super) fn merged_shards_keep_their_shrunk_groups() -> Result<(), Failed> {
     let workspace = Workspace::new("merged groups")?;
     workspace.write("count.toml", SCENARIO)?;
-    let sweep = "sweep count.toml --seeds 1..2 --plant M15 --shrink --checkpoint shard";
+    let sweep = "sweep count.toml --seeds 1..2 --plant M15 --checkpoint shard";
     contains(&workspace.run(sweep, 1)?.out, "(needs ")?;
     contains(&workspace.run("merge shard", 1)?.out, "(needs ")?;
     workspace.remove()

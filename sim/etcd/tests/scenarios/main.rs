@@ -14,6 +14,7 @@ mod builds;
 mod commands;
 mod examined;
 mod executables;
+mod failure;
 mod fuzz;
 mod guide;
 mod keys;
@@ -61,11 +62,9 @@ fn others() -> Vec<Test> {
         Test::new("build::has planted bugs", simulator::has_planted_bugs),
         Test::new("build::results record the build", builds::are_named),
         Test::new("build::a report of another run is refused", builds::another_run_is_refused),
-        Test::new(
-            "commands::a killed run leaves no child",
-            builds::a_killed_run_leaves_its_seed_and_no_child,
-        ),
+        Test::new("commands::a killed run leaves no child", builds::a_killed_run_leaves_no_child),
         Test::new("commands::control characters stay text", builds::control_characters_stay_text),
+        Test::new("commands::a system file is left to mettle", builds::a_system_file_is_refused),
         Test::new("commands::every documented command and flag is tested", manual::all_are_run),
         Test::new("commands::the scenario guide works", guide::first_scenario),
         Test::new("commands::a slow request is refused", simulator::refuses_a_slow_request),
@@ -91,6 +90,7 @@ fn others() -> Vec<Test> {
     ];
     tests.extend(examined::tests());
     tests.extend(executables::tests());
+    tests.extend(failure::tests());
     for session in &commands::SESSIONS {
         tests.push(Test::new(format!("commands::{}", session.name), move || session.run()));
     }
@@ -140,7 +140,7 @@ fn searches() -> Vec<Test> {
         Test::new("search::the example of README works", guide::first_failure),
         Test::new("search::a shrunk run is minimal", shrunk::is_needed),
         Test::new("search::a failure after the traffic shrinks", || {
-            after_history::shrinks("S76", "after      0 faults", "progress_request")
+            after_history::shrinks("S76", "shrunk       to 0 faults", "progress_request")
         }),
         Test::new("search::stale plans are renewed", saved_plans::are_renewed),
     ];

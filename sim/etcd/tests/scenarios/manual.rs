@@ -8,9 +8,12 @@ use super::commands::{SEARCHES, SESSIONS};
 use super::simulated::root;
 
 /// Commands and flags that are covered outside `commands`.
-const ELSEWHERE: [&str; 8] = [
+const ELSEWHERE: [&str; 10] = [
     // `known` runs this.
     "known --check",
+    // `failure` runs these.
+    "verify --plant --json",
+    "save --max-seconds",
     // `sim/etcd/tests/real` runs these.
     "real --server --members --seed --runs --server-flag --endpoints --cacert --cert --key --duration --allow",
     // `builds` runs these.
@@ -30,7 +33,11 @@ const LEAST: usize = 40;
 /// Fails with a list of the manual's commands and flags that no test runs.
 pub(super) fn all_are_run() -> Result<(), Failed> {
     let read = |page| std::fs::read_to_string(root().join(page));
-    let manual = read("README.md")? + &read("docs/simulator.md")? + &read("docs/sweeps.md")?;
+    // Only on this page is `mettle` always given a scenario, which it passes on to the simulator.
+    let simulator = read("docs/simulator.md")?;
+    let simulator =
+        simulator.replace("`mettle ", "`cargo sim ").replace("$ mettle ", "$ cargo sim ");
+    let manual = read("README.md")? + &simulator + &read("docs/sweeps.md")?;
     let named: BTreeSet<String> = manual.lines().flat_map(named_in).collect();
     if named.len() < LEAST {
         return Err(format!("too few commands and flags found in the manual: {named:?}").into());

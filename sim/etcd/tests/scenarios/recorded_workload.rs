@@ -10,6 +10,7 @@ use mettle_scenarios::tape::Step;
 use mettle_server::probe::NAMES;
 use mettle_testing::Failed;
 
+use super::commands::SAME_RUN;
 use super::simulated::{describe, output, root, simulator, succeeds, target};
 
 /// Checks that replaying the recorded workload gives the same event hash as the original random traffic.
@@ -42,7 +43,7 @@ pub(super) fn replays_a_panic(name: &str, pacing: &str) -> Result<(), Failed> {
             let mut replay = Command::new(simulator()?);
             let result = output(replay.arg("replay").arg(&folder))?;
             let text = describe(&replay, &result);
-            let is_same = text.contains("same hash and same verdict");
+            let is_same = text.contains(SAME_RUN);
             return if is_same { Ok(()) } else { Err(Failed::from(text)) };
         }
     }

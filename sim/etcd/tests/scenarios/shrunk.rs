@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use mettle_reports::verdict::{Bucket, Finding, Verdict};
+use mettle_reports::verdict::{Bucket, Verdict};
 use mettle_scenarios::Plan;
 use mettle_server::probe::NAMES;
 use mettle_testing::Failed;
@@ -100,7 +100,7 @@ fn one_less(plan: &Plan) -> Vec<(String, Plan)> {
 fn buckets(report: &Path) -> Result<Vec<Bucket>, Failed> {
     let verdict: PathBuf = report.join("verdict.json");
     let verdict: Verdict = serde_json::from_str(&std::fs::read_to_string(verdict)?)?;
-    Ok(verdict.findings.iter().map(Finding::bucket).collect())
+    Ok(verdict.findings.iter().map(Bucket::of).collect())
 }
 
 /// Runs a command that must exit with a violated guarantee.

@@ -21,9 +21,9 @@ pub(super) fn run_twice(scenario: &Path, seed: u64) -> Result<(), Failed> {
 fn passes(scenario: &Path, seed: u64, flags: &[&str]) -> Result<(), Failed> {
     let mut sweep = Command::new(simulator()?);
     sweep.arg("sweep").arg(scenario).args(["--seeds", &format!("{seed}..={seed}")]).args(flags);
-    let ended = output(&mut sweep)?;
+    let ended = output(sweep.args(["--shrink-seconds", "0"]))?;
     let has_passed = matches!(ended.status.code(), Some(0 | 3))
-        && String::from_utf8_lossy(&ended.stdout).contains("1 run: 1 pass,");
+        && String::from_utf8_lossy(&ended.stdout).contains(": 1 run passed ");
     if has_passed { Ok(()) } else { Err(describe(&sweep, &ended).into()) }
 }
 

@@ -66,6 +66,7 @@ pub(crate) fn finding(
     ids: Vec<usize>,
 ) -> Finding {
     let at_ns = ids.iter().map(|id| history[*id].returned.unwrap_or(history[*id].call).at_ns).max();
-    let records = ids.into_iter().map(|id| id as u64).collect();
-    Finding { verdict, checker: check.to_owned(), reason, at_ns, records }
+    let records = ids.iter().map(|id| *id as u64).collect();
+    let nodes = ids.iter().filter_map(|id| history[*id].server);
+    Finding { at_ns, records, ..Finding::new(verdict, check, reason) }.on(nodes)
 }

@@ -3,6 +3,7 @@
 //! Only its disk explains an engine's error. A cluster may also fail while it starts, during and after any fault, and
 //! on the connections that a fault has left stale. A single refusal is always valid, but a long series is not.
 
+use crate::rules::HUNG_CALL;
 use std::collections::BTreeMap;
 
 use mettle_checker::display::{duration, time};
@@ -155,14 +156,21 @@ impl Run {
                 "a call failed: {op}: {}; {why}; `.allow_errors()` allows this",
                 quote(error)
             );
-            self.report(state, violation(NO_ERROR, self.world.now_ns(), attempt.record, reason));
+            self.report(
+                state,
+                violation(NO_ERROR, self.world.now_ns(), attempt.record, reason)
+                    .quoting(&quote(error)),
+            );
         } else {
             let limit = duration(attempt.step.deadline_ns);
             let reason = format!(
                 "a call got no reply: {op} timed out after {limit}; {why}; raise the scenario's `deadline`, or use \
                  `.allow_hangs()`"
             );
-            if self.report(state, violation(NO_HANG, attempt.began_ns, attempt.record, reason)) {
+            if self.report(
+                state,
+                violation(NO_HANG, attempt.began_ns, attempt.record, reason).named(HUNG_CALL),
+            ) {
                 state.suspect_all(Some(client_host(attempt.lane)));
             }
         }
@@ -203,7 +211,10 @@ impl Run {
             self.describe(step),
             self.why_unexplained(state)
         );
-        self.report(state, violation(NO_ERROR, self.world.now_ns(), record, reason));
+        self.report(
+            state,
+            violation(NO_ERROR, self.world.now_ns(), record, reason).named("refused service"),
+        );
     }
 
     pub(super) fn open_failed(&self, member: Member, error: &str) {
@@ -218,7 +229,12 @@ impl Run {
                 quote(error),
                 self.why_unexplained(state)
             );
-            self.report(state, violation(NO_ERROR, self.world.now_ns(), None, reason));
+            self.report(
+                state,
+                violation(NO_ERROR, self.world.now_ns(), None, reason)
+                    .on([member])
+                    .quoting(&quote(error)),
+            );
         }
     }
 

@@ -1,5 +1,6 @@
 //! Checks that no process panics, and that each exit reports a fault that its own process has met.
 
+use mettle_sweep::known::fatal_clause;
 use std::backtrace::Backtrace;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use mettle_excuses::table::{EXIT_BUGGIFY, EXIT_DAMAGE, EXIT_FAILED_OPEN, EXIT_NO
 use mettle_libc::{Event, Exit, ExitStatus};
 use mettle_plans::exits::{DiskError, Ending, FatalMessage, Output, reported_disk_error};
 use mettle_plans::impairment::Impairment::{Inconsistent, NoSpace, ReadDamage, Wiped};
-use mettle_reports::fatal_message;
+
 use mettle_reports::timeline::Stop;
 use mettle_reports::verdict::Finding;
 use mettle_scenarios::fault::Fault;
@@ -73,7 +74,11 @@ impl Run {
             *ending = Some(reason);
             return;
         }
-        let no_panic = |reason: &str| violation(NO_PANIC, at_ns, None, format!("{host} {reason}"));
+        let no_panic = |reason: &str| {
+            violation(NO_PANIC, at_ns, None, format!("{host} {reason}"))
+                .on(host.member())
+                .quoting(reason)
+        };
         let mut panic = backtrace.is_some().then(|| no_panic(&reason));
         let Some(member) = host.member() else {
             return self.client_ended(state, host, &reason, panic, backtrace);
@@ -171,8 +176,14 @@ impl Run {
             _ if host == CHECKER => self.condition_failure(state, reason),
             (None, Some(panic)) => panic,
             (None, None) => {
-                let reason = format!("a client exited: {host}: {}", quote(reason));
-                violation(NO_EXIT, self.world.now_ns(), None, reason)
+                let quoted = quote(reason);
+                violation(
+                    NO_EXIT,
+                    self.world.now_ns(),
+                    None,
+                    format!("a client exited: {host}: {quoted}"),
+                )
+                .quoting(&quoted)
             }
         }
     }
@@ -260,8 +271,13 @@ impl Run {
         let process = &mut state.node(member).process;
         if let Some((at_ns, panic)) = process.unreported_panic_ns.take().zip(process.output.panic())
         {
-            let reason = format!("{member} panicked: {}", quote(panic));
-            self.report(state, violation(NO_PANIC, at_ns, None, reason));
+            let reason = format!("panicked: {}", quote(panic));
+            self.report(
+                state,
+                violation(NO_PANIC, at_ns, None, format!("{member} {reason}"))
+                    .on([member])
+                    .quoting(&reason),
+            );
         }
     }
 
@@ -284,10 +300,13 @@ impl Run {
         let quoted = quote(&message.text);
         if message.ending == Ending::LoggedPanic {
             let reason = match abort {
-                Some(_) => format!("{member} {reason}{}", fatal_message::clause(&quoted)),
+                Some(_) => format!("{member} {reason}{}", fatal_clause(&quoted)),
                 None => format!("{member} panicked: {quoted}"),
             };
-            let is_reported = self.report(state, violation(NO_PANIC, at_ns, None, reason));
+            let is_reported = self.report(
+                state,
+                violation(NO_PANIC, at_ns, None, reason).on([member]).quoting(&quoted),
+            );
             state.timeline.stops[stop].explained = !is_reported;
             if is_reported && abort.is_some() {
                 state.stacks.panic = abort;
@@ -308,12 +327,13 @@ impl Run {
         // A usage text or a shutdown may follow the cause.
         let is_quoted =
             message.text.split(" | ").next().is_some_and(|cause| reason.contains(cause));
-        let cause = if is_quoted { String::new() } else { fatal_message::clause(&quoted) };
+        let cause = if is_quoted { String::new() } else { fatal_clause(&quoted) };
+        let last_words = if is_quoted { quote(&reason) } else { quoted };
         let reason = format!(
             "{member} exited: {}{cause}; {why}; `.allow_exits()` allows this",
             quote(&reason)
         );
-        let finding = violation(NO_EXIT, at_ns, None, reason);
+        let finding = violation(NO_EXIT, at_ns, None, reason).on([member]).quoting(&last_words);
         state.timeline.stops[stop].explained = false;
         // A program that cannot start would only repeat that, and each start is costly.
         let cannot_start = self.is_command(member) && state.timeline.faults.is_empty();

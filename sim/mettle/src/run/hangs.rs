@@ -1,5 +1,6 @@
 //! Checks that each call, and each `open` of an engine, returns in time.
 
+use crate::rules::{HUNG_CALL, HUNG_OPEN};
 use std::collections::BTreeMap;
 
 use mettle_checker::display::{duration, time};
@@ -161,15 +162,15 @@ impl Run {
                     Some(*id),
                     format!(
                         "a call hangs: {op} {overdue}; raise the scenario's `deadline`, or use `.allow_hangs()`"
-                    ),
-                )
+),
+).named(HUNG_CALL)
             }
             None if let Some(script) = call.script => {
                 let script = &self.system.scripts[script];
                 let reason = format!(
                     "a call hangs: `with_engine` in {script} {overdue}; raise `deadline`, or use `.allow_hangs()`"
                 );
-                violation(NO_HANG, began_ns, None, reason)
+                violation(NO_HANG, began_ns, None, reason).named(HUNG_CALL)
             }
             None => {
                 let since_ns = state.node(member).opening_since_ns.unwrap_or(began_ns);
@@ -179,10 +180,10 @@ impl Run {
                     time(since_ns),
                     duration(self.limit_ns(call))
                 );
-                violation(NO_HANG, since_ns, None, reason)
+                violation(NO_HANG, since_ns, None, reason).named(HUNG_OPEN)
             }
         };
-        if self.report(state, finding) {
+        if self.report(state, finding.on([member])) {
             state.hung = vec![Host::Member(member)];
         }
     }

@@ -131,7 +131,10 @@ impl Run {
                     signal::name(number)
                 );
                 let state = &mut *self.state();
-                if self.report(state, violation(NO_PANIC, self.world.now_ns(), None, reason)) {
+                if self.report(
+                    state,
+                    violation(NO_PANIC, self.world.now_ns(), None, reason).on(host.member()),
+                ) {
                     state.quoted = Some(host);
                 }
             }

@@ -1,5 +1,6 @@
 //! Checks that the system makes progress after the faults are healed.
 
+use crate::rules::{CRASH_LOOP, OUTAGE};
 use mettle_checker::display::duration;
 use mettle_reports::verdict::{Finding, Status};
 use mettle_scenarios::time::SECOND;
@@ -12,13 +13,18 @@ use super::nodes::NodeState;
 use super::serving::REMEDY;
 use super::{Run, State};
 use crate::node::Harness as _;
-use crate::rules::{CONVERGE, EVENTUALLY, violation};
+use crate::rules::{CONVERGE, EVENTUALLY};
 use crate::script::Phase;
 
 /// How long each node must have been up (ns). A node that fails on its own files exits sooner.
 const STABLE_NS: u64 = SECOND;
 /// The interval at which the nodes are checked (ns).
 const POLL_NS: u64 = SECOND / 20;
+
+/// Describes what keeps the system from having recovered. Its time is known only at the deadline.
+fn obstacle(anomaly: &str, node: Option<Member>, reason: String) -> Finding {
+    Finding::new(Status::NoConvergence, CONVERGE, reason).named(anomaly).on(node)
+}
 
 impl Run {
     /// Waits for the stops and scripts that are under way, for convergence, and for the final checks.
@@ -84,7 +90,7 @@ impl Run {
     }
 
     /// Waits for the final operations, and for those through each node. Otherwise returns what is wrong.
-    async fn await_final_operations(&self, deadline_ns: &mut u64) -> Option<String> {
+    async fn await_final_operations(&self, deadline_ns: &mut u64) -> Option<Finding> {
         self.plan_probes(&mut self.state());
         self.state().traffic.is_final = true;
         while !self.until(*deadline_ns, |state| state.traffic.unfinished().is_none()).await {
@@ -98,18 +104,13 @@ impl Run {
         self.unfinished(&self.state())
     }
 
-    fn check_progress(&self, state: &mut State, obstacle: Option<String>, deadline_ns: u64) {
+    fn check_progress(&self, state: &mut State, obstacle: Option<Finding>, deadline_ns: u64) {
         let now_ns = self.world.now_ns();
         match obstacle {
             Some(obstacle) if !self.may_stop(state) => {
-                let reason = format!(
-                    "{obstacle}; the faults were healed {} ago",
-                    duration(deadline_ns - self.plan.duration_ns)
-                );
-                state.findings.push(Finding {
-                    verdict: Status::NoConvergence,
-                    ..violation(CONVERGE, deadline_ns, None, reason)
-                });
+                let healed = duration(deadline_ns - self.plan.duration_ns);
+                let reason = format!("{}; the faults were healed {healed} ago", obstacle.reason);
+                state.findings.push(Finding { reason, at_ns: Some(deadline_ns), ..obstacle });
                 state.suspect_all(None);
                 // That finding covers the exits of a node that never stays up.
                 for node in state.nodes.values_mut().filter(|node| !is_stable(node, now_ns)) {
@@ -137,17 +138,19 @@ impl Run {
     }
 
     /// Waits until all nodes are stable and have caught up. Otherwise returns what is wrong at the deadline.
-    async fn await_nodes(&self, deadline_ns: u64) -> Option<String> {
+    async fn await_nodes(&self, deadline_ns: u64) -> Option<Finding> {
         loop {
             self.await_conditions().await;
             let now_ns = self.world.now_ns();
             let unsettled = self.unsettled(&self.state(), now_ns, |member| self.is_exempt(member));
-            let obstacle = match unsettled {
-                Some(obstacle) => obstacle,
-                None => self.first_unready(|member| self.is_exempt(member)).await?.1,
+            let found = if let Some(found) = unsettled {
+                found
+            } else {
+                let (member, reason) = self.first_unready(|member| self.is_exempt(member)).await?;
+                obstacle("node not ready", Some(member), reason)
             };
             if now_ns >= deadline_ns || !self.state().findings.is_empty() {
-                return Some(obstacle);
+                return Some(found);
             }
             self.until((self.world.now_ns() + POLL_NS).min(deadline_ns), |_| false).await;
         }
@@ -158,41 +161,56 @@ impl Run {
         state: &State,
         now_ns: u64,
         is_exempt: impl Fn(Member) -> bool,
-    ) -> Option<String> {
+    ) -> Option<Finding> {
         let intact = state.nodes.iter().filter(|(member, _)| !is_exempt(**member));
         if let Some((member, node)) = intact.clone().find(|(_, node)| !is_stable(node, now_ns)) {
             let reason = node.exit.as_ref().map_or("it has just started", |(_, reason)| reason);
-            return Some(format!("{member} does not stay up: {reason}"));
+            return Some(
+                obstacle(CRASH_LOOP, Some(*member), format!("{member} does not stay up: {reason}"))
+                    .quoting(reason),
+            );
         }
         if let Some((member, _)) =
             intact.clone().find(|(member, _)| state.helpers.contains_key(&Host::Member(**member)))
         {
-            return Some(format!(
-                "{member} does not start: a script of the phase `restart` still runs"
-            ));
+            let reason =
+                format!("{member} does not start: a script of the phase `restart` still runs");
+            return Some(obstacle("hung script", Some(*member), reason));
         }
         if !self.system.has_model()
             && intact.clone().any(|(_, node)| node.opening_since_ns.is_some())
         {
-            return Some("`open` does not return".to_owned());
+            return Some(obstacle(OUTAGE, None, "`open` does not return".to_owned()));
         }
         let replicas =
             intact.clone().filter(|(member, _)| state.applying.contains(self.role(**member)));
-        let mut silent =
-            intact.filter_map(|(member, node)| self.not_listening(*member, node.last_start_ns));
-        lagging(replicas).or_else(|| state.published.unmet.clone()).or_else(|| silent.next())
+        let mut silent = intact.filter_map(|(member, node)| {
+            Some(obstacle(
+                "node not listening",
+                Some(*member),
+                self.not_listening(*member, node.last_start_ns)?,
+            ))
+        });
+        let unmet = || {
+            state.published.unmet.clone().map(|reason| obstacle("unmet condition", None, reason))
+        };
+        lagging(replicas).or_else(unmet).or_else(|| silent.next())
     }
 
-    fn unfinished(&self, state: &State) -> Option<String> {
+    fn unfinished(&self, state: &State) -> Option<Finding> {
         let (lane, step) = state.traffic.unfinished()?;
         let (op, error) =
             (self.describe(step), state.traffic.complaint(lane).unwrap_or("no reply"));
         Some(if let Purpose::Probe(member) = step.purpose {
-            format!("{member} does not serve: {op}: {error}; {REMEDY}")
+            obstacle(
+                "node not serving",
+                Some(member),
+                format!("{member} does not serve: {op}: {error}; {REMEDY}"),
+            )
         } else if state.nodes.values().any(|node| node.opening_since_ns.is_some()) {
-            "`open` does not return".to_owned()
+            obstacle(OUTAGE, None, "`open` does not return".to_owned())
         } else {
-            format!("a final operation does not succeed: {op}: {error}")
+            obstacle(OUTAGE, None, format!("a final operation does not succeed: {op}: {error}"))
         })
     }
 }
@@ -201,10 +219,12 @@ fn is_stable(node: &NodeState, now_ns: u64) -> bool {
     node.has_finished || node.started_ns.is_some_and(|started_ns| started_ns + STABLE_NS <= now_ns)
 }
 
-fn lagging<'a>(nodes: impl Iterator<Item = (&'a Member, &'a NodeState)> + Clone) -> Option<String> {
+fn lagging<'a>(
+    nodes: impl Iterator<Item = (&'a Member, &'a NodeState)> + Clone,
+) -> Option<Finding> {
     let (first, behind) = nodes.clone().min_by_key(|(_, node)| node.applied)?;
     let (last, ahead) = nodes.max_by_key(|(_, node)| node.applied)?;
     let (least, most) = (behind.applied, ahead.applied);
-    (least < most)
-        .then(|| format!("{first} does not catch up: it has applied {least}, and {last} {most}"))
+    let reason = || format!("{first} does not catch up: it has applied {least}, and {last} {most}");
+    (least < most).then(|| obstacle("lagging node", Some(*first), reason()))
 }

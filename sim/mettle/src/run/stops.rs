@@ -127,6 +127,13 @@ impl Run {
                 began_ns,
             );
         let is_overdue = state.node(member).stop.is_requested;
+        let last_words = state
+            .node(member)
+            .stop
+            .error
+            .as_ref()
+            .map(|(error, _)| quote(error))
+            .unwrap_or_default();
         let (waiver, is_explained, reason) = match state.node(member).stop.error.take() {
             Some((error, message)) => (
                 NO_EXIT,
@@ -160,7 +167,12 @@ impl Run {
                 .not_checked
                 .insert("a graceful stop that failed, because another fault disturbed it");
         } else if !self.waives(state, waiver) {
-            self.report(state, violation(GRACEFUL_STOP, self.now_ns(), None, reason));
+            self.report(
+                state,
+                violation(GRACEFUL_STOP, self.now_ns(), None, reason)
+                    .on([member])
+                    .quoting(&last_words),
+            );
             state.hung.extend(is_overdue.then_some(Host::Member(member)));
         }
     }

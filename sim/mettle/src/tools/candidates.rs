@@ -69,7 +69,7 @@ impl<'a> Candidates<'a> {
         trials.set_status(format!("shrinking {}", size(original, judged.holds.len())));
         let mut candidates = Candidates {
             runner,
-            bucket: finding.bucket(),
+            bucket: Bucket::of(finding),
             signature,
             original,
             needs_faults: false,

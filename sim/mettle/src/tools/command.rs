@@ -1,150 +1,245 @@
-//! The commands of `cargo mettle`, which the test that a report names carries out.
+//! Carries out the commands of `mettle` and `cargo mettle`, within the test or for a system file.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::Write as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use std::time::Duration;
 
+use clap::Parser as _;
 use mettle_reports::program;
+use mettle_reports::summary::fields;
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::file::read_text;
+use mettle_sweep::child::Cost;
+use mettle_sweep::command::plan;
+use mettle_sweep::command::verify::Reseeded;
+use mettle_sweep::console::Console;
+use mettle_sweep::flags::{RunFlags, SaveFlags};
+use mettle_sweep::interrupt;
 
-use super::arguments::{Arguments, grammar};
-use super::export::Export;
-use super::failure::{EXIT_ERROR, wanted};
-use super::replay::moment_ns;
-use super::runner::Runner;
-use super::{Problem, printable_lines, say, sweep_command};
+use super::arguments::{CargoMettle, Command, Search, Target, parse};
+use super::failure::{EXIT_ERROR, view, wanted};
+use super::runner::{Plans, Runner};
+use super::{Problem, Summary, Test, say, sweep_command};
+use crate::report::{tool, write_program};
 use crate::rules::Rules;
 use crate::{FileSystem, planner, saved};
 
-fn parse(arguments: Vec<OsString>) -> Result<Arguments, u8> {
-    Arguments::parse(grammar(), arguments).map_err(|error| explain(&error))
-}
-
-/// Prints a mistake on the command line, or the help. Returns the exit code.
-pub(super) fn explain(error: &clap::Error) -> u8 {
-    let is_help = error.print().is_ok() && !error.use_stderr();
-    if is_help { 0 } else { EXIT_ERROR }
-}
-
 /// Returns how many simulations precede the one that a command is for. [`main`] reports any error.
 pub(super) fn earlier_runs(arguments: Vec<OsString>) -> Option<u32> {
-    Some(
-        Rules::of_report(&Arguments::parse(grammar(), arguments).ok()?.report())
-            .ok()??
-            .earlier_runs,
-    )
+    let CargoMettle::OfTest(command) = CargoMettle::try_parse_from(arguments).ok()? else {
+        return None;
+    };
+    Some(Rules::of_report(command.path()).ok()??.earlier_runs)
 }
 
 /// The main function of `cargo mettle`. Returns its exit code.
 #[doc(hidden)]
 pub fn cargo_mettle() -> u8 {
     // Cargo passes the subcommand's name as the first argument.
-    let arguments: Vec<OsString> =
-        std::env::args_os().skip(1).skip_while(|argument| argument == "mettle").collect();
-    let report = match parse(arguments.clone()) {
-        Ok(command) if command.verb == "merge" => return sweep_command::merge(&command),
-        Ok(command) => command.report(),
-        Err(code) => return code,
-    };
-    let missing =
-        || format!("{} is not the report of a test: it has no program.json", report.display());
-    say(&format!("error: {}", program::delegate(&arguments).unwrap_or_else(missing)));
-    EXIT_ERROR
-}
-
-/// Carries out a command within the test. Returns its exit code.
-pub(super) fn main(runner: Result<Runner, Problem>, arguments: Vec<OsString>) -> u8 {
-    match parse(arguments) {
-        Ok(command) if command.verb == "sweep" => sweep_command::sweep(runner, &command),
-        Ok(command) => finish(runner.and_then(|runner| runner.carry_out(&command))),
+    let words: Vec<OsString> =
+        std::env::args_os().skip(1).skip_while(|word| word == "mettle").collect();
+    match parse(&words) {
+        Ok(CargoMettle::Merge(flags)) => sweep_command::merge(&flags),
+        Ok(CargoMettle::OfTest(command)) => finish(Err(delegate(command.path(), &words))),
         Err(code) => code,
     }
 }
 
-/// Prints the result of a command, and returns its exit code.
-#[allow(clippy::print_stdout, reason = "command-line output")]
-pub(super) fn finish(result: Result<(String, Status), Problem>) -> u8 {
-    let (text, code) = match result {
-        Ok((text, status)) => (text, status.exit_code()),
-        Err(problem @ Problem::Failed(_)) => (problem.to_string(), problem.exit_code()),
-        Err(problem) => {
-            say(&problem.to_string());
-            return problem.exit_code();
+/// Lets the test program of a report carry out a command. Returns only if that fails.
+pub(super) fn delegate(report: &Path, words: &[OsString]) -> Problem {
+    let missing =
+        || format!("{} is not the report of a test: it has no program.json", report.display());
+    Problem::Error(program::delegate(tool(), words).unwrap_or_else(missing))
+}
+
+/// Carries out a command within the test. Returns its exit code.
+pub(super) fn main(test: Test, words: &[OsString]) -> u8 {
+    match parse(words) {
+        Ok(CargoMettle::Merge(flags)) => sweep_command::merge(&flags),
+        Ok(CargoMettle::OfTest(command)) => finish(carry_out(command, test, Runner::new)),
+        Err(code) => code,
+    }
+}
+
+/// Returns the exit code of a command, and prints its error.
+pub(super) fn finish(result: Result<u8, Problem>) -> u8 {
+    result.unwrap_or_else(|problem| {
+        say(&format!("error: {}", problem.into_reason()));
+        EXIT_ERROR
+    })
+}
+
+/// Applies the command's options to the test, lets `prepare` make its runner, and carries the command out.
+pub(super) fn carry_out(
+    command: Command,
+    mut test: Test,
+    prepare: impl FnOnce(Test) -> Result<Runner, Problem>,
+) -> Result<u8, Problem> {
+    command.target().map_or(Ok(()), |target| test.adopt(target))?;
+    let known = match &command {
+        Command::Run { flags, .. } => flags.known.as_deref(),
+        Command::Sweep { flags, .. } => flags.known.as_deref(),
+        _ => None,
+    };
+    test.known = known.map(program::resolve).or(test.known);
+    let mut runner = Runner { is_command: true, ..prepare(test)? };
+    let text = match command {
+        Command::Run { flags, .. } => return runner.run_once(&flags),
+        Command::Sweep { target, flags } => return runner.sweep_command(&target, *flags),
+        Command::Replay(flags) => return runner.replay(&flags),
+        Command::Shrink(search) => return runner.shrink_command(&search),
+        Command::Why(search) => return runner.why(&search),
+        Command::Verify { target, search, json } => {
+            runner.jobs = search.jobs.get();
+            return runner.verify(&target, search.time_limit(), Console::new(json));
+        }
+        Command::Plan { flags, .. } => {
+            plan::text(&runner.plan(flags.seed).map_err(Problem::Error)?, flags.json)
+        }
+        Command::Export(request) => runner.export(&request)?,
+        Command::Save(flags) => runner.save(&flags)?,
+        Command::Known(flags) => {
+            let (_, verdict) = runner.read(&flags.report)?;
+            let found = wanted(&verdict, flags.check.as_deref())?;
+            mettle_sweep::known::draft(&flags.report, &verdict, found, flags.check.is_none())
         }
     };
-    if !text.is_empty() {
-        println!("{}", printable_lines(&text));
-    }
-    code
+    Console::new(false).text(text.trim_end());
+    Ok(0)
 }
 
 impl Runner {
-    pub(super) fn carry_out(mut self, arguments: &Arguments) -> Result<(String, Status), Problem> {
-        let (report, check) = (&arguments.report(), || arguments.get::<String>("check"));
-        let limit = || arguments.time_limit().expect("the limit has a default");
-        if matches!(&*arguments.verb, "shrink" | "why") {
-            self.jobs = arguments.get("jobs").map_or(self.jobs, std::num::NonZeroUsize::get);
+    /// Runs one seed, and writes its report even if it passes.
+    fn run_once(&self, flags: &RunFlags) -> Result<u8, Problem> {
+        self.warn();
+        let own = if let Plans::Saved(plan) = &self.plans { plan.seed } else { 0 };
+        let plan = self.plan(flags.seed.unwrap_or(own)).map_err(Problem::Error)?;
+        let named = flags.report_dir.as_deref().map(program::resolve);
+        let report =
+            named.clone().unwrap_or_else(|| self.directory.join(self.report_name(plan.seed)));
+        mettle_output::report::check(&report).map_err(Problem::error)?;
+        // A directory must have a file of Mettle's to be hidden from the run, as it will be from the next.
+        write_program(named.as_ref().unwrap_or(&self.directory), &self.program)
+            .map_err(Problem::error)?;
+        let mut cost = Cost::default();
+        let judged = self.run_and_add(&self.report_job(plan.clone(), &report), &mut cost)?;
+        let judged = self.require_start(&plan, judged)?;
+        let (mut view, status) = (view(&judged, None, &report), judged.verdict.verdict);
+        if status == Status::Pass {
+            let mut summary = Summary::new(self)?;
+            summary.add(&judged.verdict);
+            view.rows.retain(|(label, _)| *label != "allowed");
+            let before_hash = view.rows.len().saturating_sub(2);
+            view.rows.splice(before_hash..before_hash, summary.rows());
+            if summary.faults == 0 {
+                say("warning: no fault fired");
+            }
         }
-        match &*arguments.verb {
-            "replay" => self.replay(arguments),
-            "shrink" => {
-                let (plan, judged) = self.reproduce(report)?;
-                let failure = self.shrink(plan, judged, check().as_deref(), report, limit())?;
-                Err(Problem::Failed(Box::new(failure)))
+        let console = flags.console();
+        console.show(&view, &fields(&judged.verdict, cost, &report.to_string_lossy()))?;
+        if matches!(status, Status::Broken | Status::NoConvergence)
+            && let Some(limit) = flags.begin_shrinking()
+        {
+            interrupt::install();
+            match self.shrink(plan, judged, None, &report, limit) {
+                Ok(failure) => console.verdict(&failure.view),
+                Err(problem) => say(&format!("not shrunk: {}", problem.into_reason())),
             }
-            "why" => {
-                let (plan, judged) = self.reproduce(report)?;
-                let found = wanted(&judged.verdict, check().as_deref())?;
-                Ok((self.why(&plan, &judged, found, report, limit())?, found.verdict))
-            }
-            "export" => {
-                let request = Export::new(arguments);
-                let destination = request.destination()?;
-                let (plan, judged) = self.reproduce(report)?;
-                if let Some((directory, at_ns)) =
-                    destination.clone().zip(moment_ns(arguments, &judged.verdict, None)?)
-                {
-                    return Ok((self.export_all(plan, at_ns, directory)?, Status::Pass));
-                }
-                Ok((self.export(plan, &judged, &request, destination)?, Status::Pass))
-            }
-            "save" => {
-                let file: PathBuf = arguments.get("FILE").expect("the file is required");
-                Ok((self.save(report, &program::resolve(&file))?, Status::Pass))
-            }
-            "known" => {
-                let (_, verdict) = self.read(report)?;
-                let found = wanted(&verdict, check().as_deref())?;
-                Ok((
-                    mettle_sweep::known::draft(report, &verdict, found, check().is_none()),
-                    Status::Pass,
-                ))
-            }
-            verb => unreachable!("the grammar has no command `{verb}`"),
         }
+        Ok(status.exit_code())
     }
 
-    /// It does not run the plan, so that it still works once the bug is fixed.
-    fn save(&mut self, report: &Path, path: &Path) -> Result<String, Problem> {
-        let (plan, _) = self.read(report)?;
-        let text = saved::print(&plan, &self.test.system);
+    fn shrink_command(&mut self, Search { rerun, limits }: &Search) -> Result<u8, Problem> {
+        self.jobs = limits.jobs.get();
+        let (plan, judged) = self.reproduce(&rerun.of.report, rerun.force)?;
+        interrupt::install();
+        let failure = self.shrink(
+            plan,
+            judged,
+            rerun.of.check.as_deref(),
+            &rerun.of.report,
+            limits.time_limit(),
+        )?;
+        Console::new(rerun.json).show(&failure.view, &failure.shrunk)?;
+        Ok(failure.view.status.exit_code())
+    }
+
+    /// Calls `work` with the runs of a plan under other seeds.
+    pub(super) fn reseeded<T>(&self, plan: &Plan, work: impl FnOnce(Reseeded<'_>) -> T) -> T {
+        let run = |seed| {
+            let plan = super::sweep::reseeded(plan, seed);
+            let judged = self
+                .run(&self.job(plan.clone()))
+                .and_then(|judged| self.require_start(&plan, judged));
+            judged.map(|judged| judged.verdict).map_err(Problem::into_reason)
+        };
+        work(Reseeded { seed: plan.seed, jobs: self.jobs, run: &run })
+    }
+
+    fn verify(
+        &mut self,
+        target: &Target,
+        limit: Duration,
+        console: Console,
+    ) -> Result<u8, Problem> {
+        let (path, plan, file) =
+            match (&self.plans, self.test.saved_plan.clone().filter(|_| target.plan.is_some())) {
+                (Plans::Saved(plan), Some(file)) => (file.clone(), Plan::clone(plan), file),
+                _ if target.path.is_dir() => {
+                    // The report has the options of its run, but the program may now have other settings.
+                    let settings = self.test.system.rules.settings.clone();
+                    let (plan, _) = self.read(&target.path)?;
+                    self.test.system.rules.settings = settings;
+                    (target.path.clone(), plan, target.path.join("plan.json"))
+                }
+                _ => {
+                    return Err(Problem::error(
+                        "name a report, or pass a saved plan with `--plan`",
+                    ));
+                }
+            };
+        interrupt::install();
+        let run = self.repeat_command("run", target, Some(&file));
+        let again = |seed| format!("{run} --seed {seed}");
+        let (view, fields) = self
+            .reseeded(&plan, |runs| runs.verify(&path, limit, again))
+            .map_err(Problem::Error)?;
+        console.show(&view, &fields)?;
+        Ok(view.status.exit_code())
+    }
+
+    /// It still works once the bug is fixed, but then cannot measure how often the plan fails.
+    fn save(
+        &mut self,
+        SaveFlags { report, file, max_seconds }: &SaveFlags,
+    ) -> Result<String, Problem> {
+        let ((plan, _), path) = (self.read(report)?, &program::resolve(file));
+        if path.exists() {
+            return Err(Problem::Error(format!("cannot create {}: it exists", path.display())));
+        }
+        self.pin_files(report);
+        let limit = Duration::from_secs(*max_seconds);
+        let rate =
+            self.reseeded(&plan, |runs| runs.rate_of(report, limit)).map_err(Problem::error)?;
+        let text = saved::print(&plan, &self.test.system, rate.as_ref());
         path.parent()
             .map_or(Ok(()), fs::create_dir_all)
             .and_then(|()| File::create_new(path)?.write_all(text.as_bytes()))
             .map_err(|error| {
                 Problem::Error(format!("cannot create {}: {error}", path.display()))
             })?;
+        let rate = rate.map(|rate| format!("\n{rate}")).unwrap_or_default();
         if self.test.system.rules.settings.is_some() {
             return Ok(format!(
-                "wrote {0}; `mettle run` and `mettle sweep` take it with `--plan {0}`",
+                "wrote {0}; `mettle run`, `mettle sweep` and `mettle verify` take it with `--plan {0}`{rate}",
                 path.display()
             ));
         }
         let argument = path.strip_prefix(&self.program.directory).unwrap_or(path).to_string_lossy();
-        Ok(format!("wrote {}; a test runs it with `.plan({argument:?})`", path.display()))
+        Ok(format!("wrote {}; a test runs it with `.plan({argument:?})`{rate}", path.display()))
     }
 
     /// Reads a report's plan and verdict, and adopts its options.
@@ -160,7 +255,7 @@ impl Runner {
     }
 
     pub(super) fn read_files(&self, report: &Path) -> Result<(Plan, Verdict), Problem> {
-        let (plan, verdict) = (report.join("plan.json"), report.join("verdict.json"));
+        let plan = report.join("plan.json");
         let in_file = |path: &Path, error: &dyn std::fmt::Display| {
             Problem::Error(format!("{}: {error}", path.display()))
         };
@@ -169,7 +264,7 @@ impl Runner {
             .map_err(Problem::Error)?;
         Ok((
             parsed,
-            serde_json::from_str(&text(&verdict)?).map_err(|error| in_file(&verdict, &error))?,
+            Verdict::read(report).map_err(|error| in_file(&report.join("verdict.json"), &error))?,
         ))
     }
 }

@@ -9,8 +9,9 @@ use mettle_scenarios::Plan;
 use mettle_world::member::Member;
 
 use super::Problem;
-use super::arguments::Arguments;
+use super::arguments::Export;
 use super::failure::wanted;
+use super::replay::{member, moment_ns};
 use super::runner::Runner;
 use crate::crash::{Crash, last_before};
 use crate::job::Judged;
@@ -18,23 +19,9 @@ use crate::job::Judged;
 /// Maximum number of crashes that are listed without `--list`.
 const SHOWN_CRASHES: usize = 10;
 
-pub(super) struct Export {
-    dir: Option<PathBuf>,
-    node: Option<u32>,
-    crash: Option<usize>,
-}
-
 impl Export {
-    pub(super) fn new(arguments: &Arguments) -> Export {
-        Export {
-            dir: arguments.get("DIR"),
-            node: arguments.get("node"),
-            crash: arguments.get("crash"),
-        }
-    }
-
     /// Returns the directory to write to, unless only the list is wanted.
-    pub(super) fn destination(&self) -> Result<Option<PathBuf>, Problem> {
+    fn destination(&self) -> Result<Option<PathBuf>, Problem> {
         let Some(path) = self.dir.as_deref().map(program::resolve) else { return Ok(None) };
         match std::fs::read_dir(&path).map(|mut entries| entries.next()) {
             Ok(Some(_)) => Err(Problem::Error(format!("{} is not empty", path.display()))),
@@ -45,13 +32,17 @@ impl Export {
         }
     }
 
-    fn choose(&self, Judged { crashes, verdict, .. }: &Judged) -> Result<usize, String> {
+    fn choose(
+        &self,
+        Judged { crashes, verdict, .. }: &Judged,
+        node: Option<u32>,
+    ) -> Result<usize, String> {
         if let Some(number) = self.crash {
             let index = number.checked_sub(1).filter(|index| *index < crashes.len());
             return index.ok_or_else(|| format!("there is no crash {number}"));
         }
         let finding = wanted(verdict, None).map_err(|_| "the run passes")?;
-        last_before(crashes, finding, self.node).ok_or_else(|| match self.node {
+        last_before(crashes, finding, node).ok_or_else(|| match node {
             Some(node) => format!("m{node} did not crash before the failure"),
             None => "no node crashed before the failure".to_owned(),
         })
@@ -75,12 +66,7 @@ fn listing(crashes: &[Crash], chosen: Option<usize>, most: usize) -> String {
 }
 
 impl Runner {
-    pub(super) fn export_all(
-        &self,
-        plan: Plan,
-        at_ns: u64,
-        directory: PathBuf,
-    ) -> Result<String, Problem> {
+    fn export_all(&self, plan: Plan, at_ns: u64, directory: PathBuf) -> Result<String, Problem> {
         let nodes = Member::all(plan.members)
             .map(|member| directory.join(member.to_string()).display().to_string());
         let text = format!(
@@ -94,14 +80,16 @@ impl Runner {
         self.run(&job).map(|_| text)
     }
 
-    pub(super) fn export(
-        &self,
-        plan: Plan,
-        judged: &Judged,
-        request: &Export,
-        destination: Option<PathBuf>,
-    ) -> Result<String, Problem> {
-        let (crashes, chosen) = (&judged.crashes, request.choose(judged));
+    pub(super) fn export(&mut self, request: &Export) -> Result<String, Problem> {
+        let destination = request.destination()?;
+        let (plan, judged) = self.reproduce(&request.report, false)?;
+        if let Some((directory, at_ns)) =
+            destination.clone().zip(moment_ns(&request.moment, &judged.verdict, None)?)
+        {
+            return self.export_all(plan, at_ns, directory);
+        }
+        let node = request.node.as_deref().map(|name| member(name, &judged.verdict)).transpose()?;
+        let (crashes, chosen) = (&judged.crashes, request.choose(&judged, node.map(u32::from)));
         let Some(directory) = destination else {
             return Ok(listing(crashes, chosen.ok(), usize::MAX));
         };

@@ -1,24 +1,20 @@
 //! Why a test does not pass, and the text that explains a failed run.
 
-use std::fmt::{self, Display, Write as _};
+use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 
-use mettle_checker::display::time;
-use mettle_reports::excerpt::interleave;
-use mettle_reports::verdict::{DISK, Finding, Status, Verdict};
+use mettle_checker::display::printable;
+use mettle_page::verdict::{Row, VerdictView};
+use mettle_reports::verdict::{Finding, Verdict};
+use mettle_sweep::console::Unprinted;
 pub(super) use mettle_sweep::driver::EXIT_ERROR;
 use mettle_sweep::driver::Shrunk;
 use mettle_workloads::Tolerated;
 
-use super::printable_lines;
-use super::profile::PROFILE;
-use crate::check::OF_HISTORY;
 use crate::crash::last_before;
-use crate::executables::CPU;
 use crate::job::Judged;
 use crate::promises;
-use crate::report::{command, commands, export_command};
-use crate::verdict::SHARING;
+use crate::report::{commands, export_command};
 
 /// The reason why a test does not pass.
 #[derive(Debug)]
@@ -51,8 +47,9 @@ pub struct Failure {
     pub runs: u64,
     /// The first failure of each further group, with [`Sim::keep_going`](crate::Sim::keep_going).
     pub others: Vec<Failure>,
-    pub(super) status: Status,
-    pub(super) text: String,
+    pub(super) view: VerdictView,
+    /// What follows the verdict: the other failures of its sweep.
+    pub(super) rest: Vec<String>,
     /// The smallest run, as a sweep records it.
     pub(super) shrunk: Shrunk,
 }
@@ -62,10 +59,10 @@ impl Problem {
         Problem::Error(error.to_string())
     }
 
-    pub(super) fn exit_code(&self) -> u8 {
+    pub(super) fn into_reason(self) -> String {
         match self {
-            Problem::Failed(failure) => failure.status.exit_code(),
-            Problem::Error(_) => EXIT_ERROR,
+            Problem::Error(reason) => reason,
+            Problem::Failed(failure) => failure.to_string(),
         }
     }
 }
@@ -74,7 +71,7 @@ impl Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Problem::Failed(failure) => failure.fmt(f),
-            Problem::Error(reason) => write!(f, "harness error: {}", printable_lines(reason)),
+            Problem::Error(reason) => write!(f, "harness error: {}", printable(reason)),
         }
     }
 }
@@ -83,13 +80,15 @@ impl std::error::Error for Problem {}
 
 impl Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", headline(self.seed, self.status), printable_lines(&self.text))
+        self.view.fmt(f)?;
+        self.rest.iter().try_for_each(|text| write!(f, "\n\n{}", printable(text)))
     }
 }
 
-/// Begins the description of a run that has not passed.
-pub(super) fn headline(seed: u64, status: Status) -> String {
-    format!("seed {seed} {}", if status == Status::Unknown { "is inconclusive" } else { "fails" })
+impl From<Unprinted> for Problem {
+    fn from(Unprinted(error): Unprinted) -> Problem {
+        Problem::Error(format!("cannot print the result: {error}"))
+    }
 }
 
 /// Returns the finding of `check`, or the first one.
@@ -97,9 +96,7 @@ pub(super) fn wanted<'v>(
     verdict: &'v Verdict,
     check: Option<&str>,
 ) -> Result<&'v Finding, Problem> {
-    let finding =
-        verdict.findings.iter().find(|finding| check.is_none_or(|check| finding.checker == check));
-    finding.ok_or_else(|| {
+    verdict.finding(check).ok_or_else(|| {
         Problem::Error(check.map_or_else(
             || "the run passes".to_owned(),
             |check| format!("the run passes `{check}`"),
@@ -107,48 +104,31 @@ pub(super) fn wanted<'v>(
     })
 }
 
-/// Describes a finding. `rows` are further lines, each with its label.
-pub(super) fn describe(
-    Judged { verdict, stacks, crashes, excerpt, .. }: &Judged,
-    finding: &Finding,
-    rows: &[(&str, String)],
+/// Returns the verdict of a run whose report is in `report`, for the finding of `check` or the first one.
+pub(super) fn view(
+    judged @ Judged { verdict, excerpt, .. }: &Judged,
+    check: Option<&str>,
     report: &Path,
-) -> String {
-    let mut text = format!("{}: {}\n\n", finding.checker, finding.reason);
-    let course = interleave(&verdict.course, excerpt);
-    let course = course.iter().filter(|_| verdict.findings.first() == Some(finding));
-    for event in course {
-        let _ = writeln!(text, "  {:>12}  {}", time(event.at_ns), event.words);
-    }
-    text.truncate(text.trim_end().len());
-    text.push('\n');
-    if !stacks.is_empty() && !OF_HISTORY.contains(&&*finding.checker) {
-        let _ = writeln!(text, "\n  {}", stacks.join("\n  "));
-    }
-    let commands = commands(report);
-    let notes = verdict.notes.iter().map(|it| (&*it.checker, it.reason.clone()));
-    let notes: Vec<_> =
-        notes.filter(|(label, _)| [DISK, PROFILE, CPU, SHARING].contains(label)).collect();
-    let mut last = vec![
-        ("report", report.join("index.html").display().to_string()),
-        ("replay", commands.again),
-        ("why", commands.why),
-    ];
-    last.extend(last_before(crashes, finding, None).map(|_| ("export", export_command(report))));
-    last.push((
-        "save",
-        format!("{} tests/plans/seed-{}.json", command("save", report), verdict.seed),
-    ));
-    for what in verdict.not_checked() {
-        let _ = write!(text, "\n  not checked: {what}");
-    }
+) -> VerdictView {
+    let mut view = mettle_reports::view::with_report(
+        verdict,
+        check,
+        excerpt.clone(),
+        report,
+        &commands(report),
+    );
     let mut allowed = Tolerated::default();
     promises::add(&mut allowed, &verdict.seen);
-    if allowed != Tolerated::default() {
-        let _ = write!(text, "\n  allowed  {allowed}");
-    }
-    for (label, value) in rows.iter().chain(&notes).chain(&last) {
-        let _ = write!(text, "\n  {label:<9}{value}");
-    }
-    text
+    view.rows.splice(1..1, promises::row(allowed));
+    view.rows.extend(export_row(judged, check, report));
+    view
+}
+
+/// Returns the command that exports the disk, if a node has crashed before the finding.
+pub(super) fn export_row(
+    Judged { verdict, crashes, .. }: &Judged,
+    check: Option<&str>,
+    report: &Path,
+) -> Option<Row> {
+    last_before(crashes, verdict.finding(check)?, None).map(|_| ("export", export_command(report)))
 }

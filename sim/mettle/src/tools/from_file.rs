@@ -21,7 +21,7 @@ use crate::script::{Main, Phase, Script};
 use crate::system::{NewClient, Shape, System};
 use crate::system_file::command;
 use crate::workload::{NO_MODEL, Opaque, Workload, workload};
-use crate::{Action, FileSystem, Role};
+use crate::{Action, Role};
 
 pub(super) static OPEN_IMAGE: OnceLock<OpenImage> = OnceLock::new();
 
@@ -72,7 +72,7 @@ pub(super) fn load(
     test.holds_threads = file.holds_threads;
     test.unused_variables = file.unused_variables;
     (test.file_words, test.sources) = (file.file_words, file.sources);
-    test.file_system = Some(if file.is_posix { FileSystem::Posix } else { FileSystem::Journalled });
+    test.file_system = Some(mettle_sweep::flags::file_system(file.file_system)?);
     Ok(test)
 }
 

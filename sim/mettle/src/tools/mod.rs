@@ -16,7 +16,7 @@
 //! | `shrink`, `candidates`, `focus`, `why` | drive the searches of `mettle-plans` |
 //! | `trials` | runs their candidates, and lets them resume |
 //! | `divergence` | finds where two runs of one plan differ |
-//! | `arguments`, `command` | the commands of `cargo mettle` |
+//! | `arguments`, `command` | the commands of `mettle` and `cargo mettle` |
 //! | `standalone` | the command `mettle`, which tests a system file |
 
 mod arguments;
@@ -163,7 +163,10 @@ impl Test {
                 isolated::main(self.system, site, member)
             }
             Some(arguments) => {
-                std::process::exit(command::main(Runner::new(self), arguments).into())
+                if let Ok(tool) = std::env::var(program::CALLER_COMMAND) {
+                    crate::report::TOOL.get_or_init(|| tool.leak());
+                }
+                std::process::exit(command::main(self, &arguments).into())
             }
         }
     }
@@ -221,12 +224,7 @@ fn child(find: impl FnOnce(&Job) -> Result<Test, String>) -> ! {
     mettle_libc::exit_now(u8::from(!is_written))
 }
 
-/// Makes each line of `text` safe for a terminal.
-fn printable_lines(text: &str) -> String {
-    text.lines().map(printable).collect::<Vec<_>>().join("\n")
-}
-
 /// Prints to the standard error itself, which libtest does not capture.
 pub(crate) fn say(text: &str) {
-    let _ = writeln!(std::io::stderr(), "{}", printable_lines(text));
+    let _ = writeln!(std::io::stderr(), "{}", printable(text));
 }

@@ -58,13 +58,7 @@ impl Runner {
             }
             other => other.to_string(),
         };
-        Some(Finding {
-            verdict: Status::Unknown,
-            checker: PROFILE.to_owned(),
-            reason,
-            at_ns: None,
-            records: Vec::new(),
-        })
+        Some(Finding::new(Status::Unknown, PROFILE, reason))
     }
 
     fn try_journalled(&self, plans: &[(String, Plan)], found: &Finding, report: &Path) -> String {

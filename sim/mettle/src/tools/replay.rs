@@ -5,26 +5,31 @@ use std::path::Path;
 use mettle_checker::display::{cut, time};
 use mettle_debugger::{Output, Request, Socket, Target};
 use mettle_reports::program;
+use mettle_reports::summary::fields;
 use mettle_reports::verdict::{Status, Verdict};
 use mettle_scenarios::Plan;
+use mettle_sweep::child::Cost;
+use mettle_sweep::console::Console;
+use mettle_sweep::flags::{Moment, ReplayFlags};
+use mettle_world::member::Member;
 
-use super::arguments::Arguments;
-use super::failure::{describe, headline, wanted};
+use super::failure::{view, wanted};
 use super::runner::Runner;
 use super::{Problem, say};
 use crate::job::Judged;
 use crate::origin::Origin;
+use crate::report::commands;
 
 /// The length of the list of files that a replay does not see, in characters.
 const ADDED_CHARS: usize = 300;
 
 /// Returns the time that `--at` or `--before-violation` names in a recorded run (ns).
 pub(super) fn moment_ns(
-    arguments: &Arguments,
+    moment: &Moment,
     recorded: &Verdict,
     check: Option<&str>,
 ) -> Result<Option<u64>, Problem> {
-    if arguments.has("before-violation") {
+    if moment.before_violation {
         let at_ns = wanted(recorded, check)?.at_ns;
         let at_ns = at_ns.ok_or_else(|| {
             Problem::error("the failure has no single time: name one with `--at`")
@@ -32,7 +37,7 @@ pub(super) fn moment_ns(
         return Ok(Some(at_ns.saturating_sub(1)));
     }
     let end_ns = (recorded.sim_seconds * 1e9) as u64;
-    match arguments.get("at") {
+    match moment.at {
         Some(at_ns) if end_ns < at_ns => {
             Err(Problem::Error(format!("the run ends at {}, before {}", time(end_ns), time(at_ns))))
         }
@@ -40,8 +45,27 @@ pub(super) fn moment_ns(
     }
 }
 
-fn target(arguments: &Arguments, option: &str, plan: &Plan) -> Result<Option<Target>, Problem> {
-    let Some(text) = arguments.get::<String>(option) else { return Ok(None) };
+/// Returns the node of a recorded run that has this name, such as `m2` or `etcd1`, or this number.
+pub(super) fn member(name: &str, recorded: &Verdict) -> Result<Member, Problem> {
+    let by_role = recorded.nodes.iter().position(|it| it == name).map(|index| index as u8 + 1);
+    let number = by_role
+        .or_else(|| name.strip_prefix('m').unwrap_or(name).parse().ok())
+        .filter(|it| *it > 0);
+    number.map(Member::new).ok_or_else(|| {
+        Problem::Error(format!("there is no node `{name}`: write a node's name, such as m2"))
+    })
+}
+
+fn target(
+    text: Option<&String>,
+    option: &str,
+    plan: &Plan,
+    recorded: &Verdict,
+) -> Result<Option<Target>, Problem> {
+    let Some(text) = text else { return Ok(None) };
+    let (node, process) = text.split_at(text.find(':').unwrap_or(text.len()));
+    let text =
+        member(node, recorded).map_or_else(|_| text.clone(), |member| format!("{member}{process}"));
     let target = text.parse::<Target>().map_err(str::to_owned);
     let target = target.and_then(|target| target.require_node(plan.members).map(|()| target));
     target.map(Some).map_err(|error| Problem::Error(format!("in `--{option}`: {error}")))
@@ -77,44 +101,80 @@ impl Runner {
         }
     }
 
-    /// Runs a report's plan. Fails if that is not the run that the report recorded.
-    pub(super) fn reproduce(&mut self, report: &Path) -> Result<(Plan, Judged), Problem> {
+    /// Returns whether a run is the recorded one. Without `force`, another run is an error.
+    fn compare_with(
+        &self,
+        report: &Path,
+        recorded: &Verdict,
+        judged: &Judged,
+        force: bool,
+    ) -> Result<bool, Problem> {
+        if judged.verdict.trace_hash == recorded.trace_hash {
+            return Ok(true);
+        }
+        let problem =
+            format!("this is not the recorded run: {}", self.difference(report, recorded, judged));
+        if force {
+            say(&format!("warning: {problem}"));
+            return Ok(false);
+        }
+        let now = judged
+            .verdict
+            .check
+            .as_ref()
+            .map_or("passes".to_owned(), |check| format!("fails `{check}`"));
+        let next = match recorded.verdict {
+            Status::Pass | Status::Unknown => "run the test again, or pass --force".to_owned(),
+            _ => format!(
+                "one run says little about a fix, so ask:\n  next         {}",
+                commands(report).verify
+            ),
+        };
+        Err(Problem::Error(format!("{problem}\n  it now {now}; {next}")))
+    }
+
+    /// Runs a report's plan. Unless `force` is set, fails if that is not the run that the report recorded.
+    pub(super) fn reproduce(
+        &mut self,
+        report: &Path,
+        force: bool,
+    ) -> Result<(Plan, Judged), Problem> {
         let (plan, recorded) = self.read(report)?;
         self.pin_files(report);
         let judged = self.run(&self.job_around(plan.clone(), None))?;
-        if judged.verdict.trace_hash != recorded.trace_hash {
-            let cause = self.difference(report, &recorded, &judged);
-            return Err(Problem::Error(format!(
-                "this is not the recorded run: {cause}; run the test again"
-            )));
-        }
+        self.compare_with(report, &recorded, &judged, force)?;
         Ok((plan, judged))
     }
 
-    pub(super) fn replay(&mut self, arguments: &Arguments) -> Result<(String, Status), Problem> {
-        let report = &arguments.report();
-        let check = arguments.get::<String>("check");
+    pub(super) fn replay(&mut self, flags: &ReplayFlags) -> Result<u8, Problem> {
+        let ReplayFlags { rerun, list, moment, debug, .. } = flags;
+        let (report, check) = (&*rerun.of.report, rerun.of.check.as_deref());
         let (plan, recorded) = self.read(report)?;
         self.pin_files(report);
-        let stop_ns = moment_ns(arguments, &recorded, check.as_deref())?;
-        let core = target(arguments, "core", &plan)?;
-        let is_relayed = arguments.has("stdio");
-        let gdb = target(arguments, "gdb", &plan)?;
+        let stop_ns = moment_ns(moment, &recorded, check)?;
+        let core = target(debug.core.as_ref(), "core", &plan, &recorded)?;
+        let gdb = target(debug.gdb.as_ref(), "gdb", &plan, &recorded)?;
         let around_ns =
-            stop_ns.filter(|_| arguments.has("before-violation") && gdb.is_none()).map(|ns| ns + 1);
+            stop_ns.filter(|_| moment.before_violation && gdb.is_none()).map(|ns| ns + 1);
         let mut job = self.job_around(plan.clone(), around_ns);
+        let node = list.node.as_deref().map(|name| member(name, &recorded)).transpose()?;
+        job.output.window = list.window(node, stop_ns.is_some());
         let socket = gdb
             .as_ref()
-            .map(|_| Socket::reserve(is_relayed))
+            .map(|_| Socket::reserve(debug.stdio))
             .transpose()
             .map_err(Problem::error)?;
         if let Some((socket, target)) = socket.as_ref().zip(gdb) {
             job.observation.stop_ns = stop_ns;
             job.observation.request = Some(socket.request(target));
         }
-        let mut judged = self.run(&job)?;
-        let mut parts = std::mem::take(&mut judged.events[0]);
+        let mut cost = Cost::default();
+        let mut judged = self.run_and_add(&job, &mut cost)?;
         // Only a whole run shows whether it is the recorded one.
+        let is_same = self.compare_with(report, &recorded, &judged, rerun.force)?;
+        // With `--stdio`, the standard output belongs to gdb.
+        let console = Console::new(rerun.json || debug.stdio).with_verbose(flags.verbose);
+        judged.listing.iter().chain(&judged.events[0]).for_each(|line| console.text(line));
         if stop_ns.is_some() && socket.is_none() {
             let mut job = self.job(plan);
             job.observation.stop_ns = stop_ns;
@@ -122,44 +182,39 @@ impl Runner {
                 let path = program::resolve(report).join(target.core_name());
                 Request { target, output: Output::Core(path) }
             });
-            let still = self.run(&job)?.still;
-            parts.push(still.unwrap_or_else(|| "this run ends before that time\n".to_owned()));
+            console.text(
+                &self
+                    .run(&job)?
+                    .still
+                    .unwrap_or_else(|| "this run ends before that time\n".to_owned()),
+            );
         }
-        let is_same = judged.verdict.trace_hash == recorded.trace_hash;
-        let run = if is_same {
-            let files = changed_files(report, &judged).map(|files| format!(", although {files}"));
-            let files = files.unwrap_or_default();
-            format!("the same as recorded, with hash {}{files}", recorded.trace_hash)
-        } else {
-            format!("not the recorded one: {}", self.difference(report, &recorded, &judged))
-        };
+        let changed = changed_files(report, &judged);
+        let added = self.pinned.added.iter().map(|path| path.display().to_string());
+        let added = cut(&added.collect::<Vec<_>>().join(", "), ADDED_CHARS);
+        let run = [
+            Some(if is_same { "the same as recorded" } else { "not the recorded run" }.to_owned()),
+            changed.filter(|_| is_same).map(|files| format!(", although {files}")),
+            (!added.is_empty()).then(|| format!("; it does not see the newer files {added}")),
+        ];
+        let run: String = run.into_iter().flatten().collect();
         if is_same {
             // They include the result under the other profile.
             judged.verdict.notes = recorded.notes;
         }
-        let added = self.pinned.added.iter().map(|path| path.display().to_string());
-        let added = cut(&added.collect::<Vec<_>>().join(", "), ADDED_CHARS);
-        let run = if added.is_empty() {
-            run
+        let mut view = view(&judged, check, report);
+        view.rows.retain(|(label, _)| *label != "reproduce");
+        if job.output.window.is_some() || stop_ns.is_some() && around_ns.is_none() {
+            say(&format!("{}; the run is {run}", view.brief()));
         } else {
-            format!("{run}; it does not see the newer files {added}")
-        };
-        let Verdict { seed, verdict: status, .. } = judged.verdict;
-        parts.push(match wanted(&judged.verdict, check.as_deref()) {
-            Ok(_) if stop_ns.is_some() && around_ns.is_none() => {
-                format!("{}; the run is {run}", headline(seed, status))
-            }
-            Ok(finding) => format!(
-                "{}: {}",
-                headline(seed, status),
-                describe(&judged, finding, &[("run", run)], report)
-            ),
-            Err(_) => format!("seed {seed} passes; the run is {run}"),
-        });
-        if is_relayed {
-            // The standard output belongs to gdb.
-            parts.drain(..).for_each(|part| say(&part));
+            view.rows.push(("replay", run));
+            console.verdict(&view);
         }
-        Ok((parts.join("\n"), status))
+        Console::new(rerun.json).object(&view.json(&fields(
+            &judged.verdict,
+            cost,
+            &report.to_string_lossy(),
+        )))?;
+        Ok(view.status.exit_code())
     }
 }

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use mettle_checker::display::abridged;
 use mettle_reports::excerpt::Shapes;
-use mettle_reports::program::{CALLER_DIRECTORY, Program};
+use mettle_reports::program::{self, CALLER_COMMAND, CALLER_DIRECTORY, Program};
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::system::Meanings;
 use mettle_scenarios::time::SECOND;
 use mettle_scenarios::{Plan, Scenario, seeds};
 use mettle_sweep::child::{self, Cost};
 
-use super::arguments::Arguments;
+use super::arguments::Target;
 use super::{Problem, Test, say};
 use crate::executables::Executables;
 use crate::executables::file_policy::{Correction, Pinned};
@@ -53,6 +53,8 @@ pub(super) struct Runner {
     pub(super) jobs: usize,
     /// What makes the runs see the files of the report that is being examined.
     pub(super) pinned: Pinned,
+    /// Whether it carries out a command, and not the runs of a `#[test]`.
+    pub(super) is_command: bool,
 }
 
 /// Says once that a file is not given to the program whose argument has its name.
@@ -63,6 +65,41 @@ fn warn_of_data(word: &str) {
             "warning: a program creates `{word}`, so it does not get the file of that name beside the system file; \
              to start from that, mount it under /data"
         ));
+    }
+}
+
+impl Test {
+    /// Applies the options of a command.
+    pub(super) fn adopt(&mut self, target: &Target) -> Result<(), Problem> {
+        let rules = &mut self.system.rules;
+        if !target.set.is_empty() && rules.settings.is_none() {
+            return Err(Problem::error("`--set` applies only to a system file"));
+        }
+        rules.real_time_ns =
+            target.max_run_seconds.map(|seconds| seconds * SECOND).or(rules.real_time_ns);
+        self.holds_threads &= !target.no_holds;
+        self.saved_plan = target.plan.as_deref().map(program::resolve).or(self.saved_plan.take());
+        self.file_system = target.file_system.or(self.file_system);
+        let Some(list) = target.faults.faults.clone() else { return Ok(()) };
+        let kinds = fault_list::kinds(&list)
+            .map_err(|error| Problem::Error(format!("in `--faults`: {error}")))?;
+        if kinds.is_empty() {
+            return Err(Problem::error(
+                "`--faults` names no kind of fault: write `all`, or a list",
+            ));
+        }
+        if self.saved_plan.is_some() {
+            return Err(Problem::error("a saved plan has its own faults: remove `--faults`"));
+        }
+        // This also replaces the list of a scenario's own `[swarm]`.
+        self.options.insert("swarm.only", format!("{kinds:?}"));
+        self.has_garbage = fault_list::has_garbage(&list).then_some(true).or(self.has_garbage);
+        match &mut self.source {
+            Source::Faults(own) => *own = list,
+            Source::SystemFile(_, own) => *own = Some(list),
+            Source::Scenario(_) => {}
+        }
+        Ok(())
     }
 }
 
@@ -102,7 +139,8 @@ impl Runner {
         directory: PathBuf,
     ) -> Result<Runner, Problem> {
         let plans = if let Some(path) = &test.saved_plan {
-            Plans::Saved(Box::new(saved::load(path, &mut test.system).map_err(Problem::Error)?))
+            let plan = saved::load(path, &mut test.system).map_err(Problem::Error)?;
+            Plans::Saved(Box::new(if test.holds_threads { plan } else { holds::without(&plan) }))
         } else {
             let (scenario, role_targets) =
                 scenario::load(&test.source, &test.options, &name, &test.system)
@@ -125,41 +163,8 @@ impl Runner {
             directory,
             jobs: mettle_sweep::pool::cores(),
             pinned: Pinned::default(),
+            is_command: false,
         })
-    }
-
-    /// Applies `--faults`, `--no-holds` and `--max-run-seconds`.
-    pub(super) fn with_run_options(mut self, arguments: &Arguments) -> Result<Runner, Problem> {
-        if arguments.has("no-holds") {
-            self.test.holds_threads = false;
-            if let Plans::Saved(plan) = &mut self.plans {
-                **plan = holds::without(plan);
-            }
-        }
-        let rules = &mut self.test.system.rules;
-        let seconds = arguments.get::<u64>("max-run-seconds");
-        rules.real_time_ns = seconds.map(|seconds| seconds * SECOND).or(rules.real_time_ns);
-        let Some(list) = arguments.get::<String>("faults") else { return Ok(self) };
-        let Runner { mut test, name, program, directory, .. } = self;
-        let kinds = fault_list::kinds(&list);
-        let kinds = kinds.map_err(|error| Problem::Error(format!("in `--faults`: {error}")))?;
-        if kinds.is_empty() {
-            return Err(Problem::error(
-                "`--faults` names no kind of fault: write `all`, or a list",
-            ));
-        }
-        if test.saved_plan.is_some() {
-            return Err(Problem::error("a saved plan has its own faults: remove `--faults`"));
-        }
-        // This also replaces the list of a scenario's own `[swarm]`.
-        test.options.insert("swarm.only", format!("{kinds:?}"));
-        test.has_garbage = fault_list::has_garbage(&list).then_some(true).or(test.has_garbage);
-        match &mut test.source {
-            Source::Faults(own) => *own = list,
-            Source::SystemFile(_, own) => *own = Some(list),
-            Source::Scenario(_) => {}
-        }
-        Runner::of(test, name, program, directory)
     }
 
     pub(super) fn with_seeds_from_environment(mut self) -> Result<Runner, Problem> {
@@ -257,6 +262,7 @@ impl Runner {
         let (Output { status, stdout, stderr }, cost) =
             self.child(job).map_err(|error| failed(format!("cannot start a child: {error}")))?;
         total.cpu_seconds += cost.cpu_seconds;
+        total.wall_seconds += cost.wall_seconds;
         total.peak_mb = total.peak_mb.max(cost.peak_mb);
         let stdout = String::from_utf8_lossy(&stdout);
         let Some((_, result)) = stdout.rsplit_once(MARKER) else {
@@ -318,7 +324,8 @@ impl Runner {
         command
             .env(TUNABLES, inherited + FILLED_HEAP)
             .env_remove(seeds::VARIABLE)
-            .env_remove(CALLER_DIRECTORY);
+            .env_remove(CALLER_DIRECTORY)
+            .env_remove(CALLER_COMMAND);
         // The node's disk hides that directory.
         if std::env::temp_dir().starts_with(mettle_libc::DATA_DIR) {
             command.env("TMPDIR", "/tmp");

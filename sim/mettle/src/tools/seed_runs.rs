@@ -5,27 +5,22 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use mettle_plans::crashes::{Point, counting_points, first_points, second_points, spread};
 use mettle_reports::verdict::Status;
 use mettle_scenarios::Plan;
-use mettle_scenarios::fault::{OPERATIONS_COUNTER, RECOVERY_COUNTER};
 use mettle_sweep::child::Cost;
 use mettle_sweep::driver::{Identity, Shrunk, Subject};
-use mettle_sweep::{Cause, FileHashes, Outcome, RunRecord, digest, pool};
+use mettle_sweep::flags::SweepFlags;
+use mettle_sweep::{Cause, CrashPoints, FileHashes, Outcome, RunRecord, digest};
 
 use super::runner::Runner;
 use super::{Failure, Problem, cause};
 use crate::executables::has_hash;
 use crate::job::Judged;
-use crate::planner;
 
 pub(super) struct SeedRuns<'a> {
     pub(super) runner: &'a Runner,
     repro: &'a str,
-    shrink_for: Duration,
-    stops_at_failure: bool,
-    /// Whether a checkpoint needs the files that each run reads.
-    pub(super) hashes_files: bool,
+    flags: &'a SweepFlags,
     /// What is known of each failed run, by its report directory.
     failed: Mutex<BTreeMap<String, Stage>>,
 }
@@ -36,28 +31,9 @@ enum Stage {
     Shrunk(Result<Box<Failure>, String>),
 }
 
-fn reason(problem: Problem) -> String {
-    match problem {
-        Problem::Error(reason) => reason,
-        Problem::Failed(failure) => failure.to_string(),
-    }
-}
-
 impl<'a> SeedRuns<'a> {
-    pub(super) fn new(
-        runner: &'a Runner,
-        repro: &'a str,
-        shrink_for: Duration,
-        stops_at_failure: bool,
-    ) -> SeedRuns<'a> {
-        SeedRuns {
-            runner,
-            repro,
-            shrink_for,
-            stops_at_failure,
-            hashes_files: false,
-            failed: Mutex::default(),
-        }
+    pub(super) fn new(runner: &'a Runner, repro: &'a str, flags: &'a SweepFlags) -> SeedRuns<'a> {
+        SeedRuns { runner, repro, flags, failed: Mutex::default() }
     }
 
     fn failed(&self) -> MutexGuard<'_, BTreeMap<String, Stage>> {
@@ -73,7 +49,7 @@ impl<'a> SeedRuns<'a> {
                 let (plan, judged) = *run;
                 let failure =
                     self.runner.shrink(plan, judged, None, report.as_ref(), Duration::ZERO);
-                Some(failure.map_err(reason))
+                Some(failure.map_err(Problem::into_reason))
             }
             Stage::Shrunk(result) => Some(result.map(|failure| *failure)),
         }
@@ -89,12 +65,12 @@ impl<'a> SeedRuns<'a> {
         RunRecord::new(&self.runner.name, seed, judged, format!("{} {seed}", self.repro))
     }
 
-    fn one(&self, plan: Plan, crash_point: Option<String>, is_repeated: bool) -> RunRecord {
+    fn one(&self, plan: Plan, crash_point: Option<&str>, is_repeated: bool) -> RunRecord {
         let (runner, seed) = (self.runner, plan.seed);
-        let report = self.report_of(seed, crash_point.as_deref());
+        let report = self.report_of(seed, crash_point);
         let mut job = runner.job(plan);
         job.output.error_report = Some(report.clone().into());
-        job.output.has_executables = self.hashes_files;
+        job.output.has_executables = self.flags.checkpoint.is_some();
         let (mut cost, mut files) = (Cost::default(), FileHashes::new());
         let mut run = || {
             let judged = runner.run_and_add(&job, &mut cost)?;
@@ -125,53 +101,15 @@ impl<'a> SeedRuns<'a> {
                 let judged = Outcome::Verdict(Box::new(verdict));
                 RunRecord { cause, faults, repeated, ..self.record(seed, judged) }
             }
-            Err(problem) => self.record(seed, Outcome::Error(reason(problem))),
+            Err(problem) => self.record(seed, Outcome::Error(problem.into_reason())),
         };
         record.cpu_seconds = cost.cpu_seconds;
         record.peak_mb = cost.peak_mb;
-        RunRecord { crash_point, files, ..record }
+        RunRecord { files, ..record }
     }
 
     fn files(&self, judged: &Judged) -> FileHashes {
         judged.executables.iter().flat_map(|used| used.of_programs(self.runner.project())).collect()
-    }
-
-    /// Counts the disk operations of each node, crashes it at a sample of them, and then again while it recovers.
-    fn crash_points(&self, base: &Plan, is_repeated: bool) -> Vec<RunRecord> {
-        if planner::has_crash_point(base) {
-            let error = "the scenario has a `crash_point` of its own: remove it".to_owned();
-            return vec![self.record(base.seed, Outcome::Error(error))];
-        }
-        let mut records: Vec<RunRecord> = Vec::new();
-        let ends_seed = |run: &RunRecord| self.stops_at_failure && run.finding().is_some();
-        let mut round = |points: Vec<Point>, counter: &str| {
-            let work = |point: Point| {
-                let Point { member, operation, again, .. } = &point;
-                let name = format!("m{member}-{operation}-{again}-{}", point.policy());
-                (self.one(point.plan(base), Some(name), is_repeated), point)
-            };
-            let mut counted = Vec::new();
-            if records.last().is_some_and(ends_seed) {
-                return counted;
-            }
-            let is_last = |(run, _): &(RunRecord, Point)| ends_seed(run);
-            pool::in_order(points, self.runner.jobs, work, is_last, |(run, point)| {
-                if let (Outcome::Verdict(verdict), None) = (&run.judged, run.finding()) {
-                    let count = verdict.seen.get(&format!("fault {counter}"));
-                    counted.push((point, count.copied().unwrap_or(0)));
-                }
-                let goes_on = !ends_seed(&run);
-                records.push(run);
-                goes_on
-            });
-            counted
-        };
-        let most = self.runner.test.search.crash_points;
-        let sample = |all: Vec<Point>| spread(&all, all.len().min(most));
-        let operations = round(counting_points(base), OPERATIONS_COUNTER);
-        let recoveries = round(sample(first_points(&operations)), RECOVERY_COUNTER);
-        round(sample(second_points(&recoveries)), RECOVERY_COUNTER);
-        records
     }
 
     /// Runs the plan of a report that an earlier process has written.
@@ -188,12 +126,12 @@ impl Subject for SeedRuns<'_> {
             Ok(plan) => plan,
             Err(error) => return self.record(seed, Outcome::Error(error)),
         };
-        if self.runner.test.search.crash_points == 0 {
+        if self.flags.crash_points.is_none() {
             return self.one(plan, None, is_repeated);
         }
-        let mut records = self.crash_points(&plan, is_repeated).into_iter();
-        let first = records.next().expect("a system has a node whose operations are counted");
-        RunRecord { others: records.collect(), ..first }
+        let run = |plan, name: &str| self.one(plan, Some(name), is_repeated);
+        let searched = CrashPoints { flags: self.flags, run: &run }.search(&plan);
+        searched.unwrap_or_else(|error| self.record(seed, Outcome::Error(error)))
     }
 
     fn write_report(&self, run: &mut RunRecord) {
@@ -211,21 +149,21 @@ impl Subject for SeedRuns<'_> {
             Ok(_) => self.runner.divergence(&plan, first, report.as_ref()),
             Err(problem) => problem,
         };
-        run.judged = Outcome::Error(reason(problem));
+        run.judged = Outcome::Error(problem.into_reason());
         run.cause = None;
     }
 
-    fn shrink(&self, report: &Path, _: &str, _: usize) -> Result<Shrunk, String> {
+    fn shrink(&self, report: &Path) -> Result<Shrunk, String> {
         let name = report.display().to_string();
         let stage = self.failed().remove(&name);
         let run =
             if let Some(Stage::Reported(run)) = stage { Ok(*run) } else { self.reload(report) };
         let failure = run
             .and_then(|(plan, judged)| {
-                self.runner.shrink(plan, judged, None, report, self.shrink_for)
+                self.runner.shrink(plan, judged, None, report, self.flags.shrink_time())
             })
             .map(Box::new)
-            .map_err(reason);
+            .map_err(Problem::into_reason);
         let shrunk = failure.as_ref().map(|failure| failure.shrunk.clone()).map_err(String::clone);
         self.failed().insert(name, Stage::Shrunk(failure));
         shrunk
@@ -255,7 +193,7 @@ impl Subject for SeedRuns<'_> {
                 let new = self.files(&judged).into_keys().find(|name| !files.contains_key(name));
                 new.map(|name| format!("it now reads {name}"))
             }
-            Err(problem) => Some(reason(problem)),
+            Err(problem) => Some(problem.into_reason()),
         }
     }
 
@@ -264,7 +202,7 @@ impl Subject for SeedRuns<'_> {
         let build = std::fs::read(&program.path)
             .map_err(|error| format!("{}: {error}", program.path.display()))?;
         let rules = &test.system.rules;
-        let options = (&rules.settings, &rules.known, rules.file_system, test.search.crash_points);
+        let options = (&rules.settings, &rules.known, rules.file_system, self.flags.crash_points);
         let inputs = serde_json::to_vec(&(&test.sources, self.runner.plan(0)?, options));
         let inputs = digest(&inputs.map_err(|error| error.to_string())?);
         Ok(Identity {

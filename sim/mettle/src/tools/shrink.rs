@@ -1,5 +1,7 @@
 //! Shrinks a failed run with the search of `mettle-plans`, and writes the smallest run's report.
 
+use mettle_sweep::command::verify::AFTER_SHRINK;
+use mettle_sweep::flags::SMALLEST;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
@@ -14,7 +16,7 @@ use mettle_sweep::{Circumstances, PlanSize};
 
 use super::candidates::{Candidates, faults, found, operations, size};
 use super::cause::{fired_faults, signature};
-use super::failure::{describe, wanted};
+use super::failure::{export_row, view, wanted};
 use super::runner::Runner;
 use super::{Failure, Problem};
 use crate::check::OF_HISTORY;
@@ -24,14 +26,12 @@ use crate::job::Judged;
 /// The number of runs for which time is kept after the search: the smallest run, its control and its report.
 const CLOSING_RUNS: u32 = 3;
 
-/// The directory of the smallest run, within the report of the original.
-const SMALLEST: &str = "smallest";
-
-fn shrunk(plan: &Plan, judged: &Judged, complete: bool, report: &Path) -> Shrunk {
+fn shrunk(plan: &Plan, judged: &Judged, complete: bool, sizes: String, report: &Path) -> Shrunk {
     let steps = plan.tape.iter().flat_map(|tape| &tape.steps);
     let clients: BTreeSet<_> = steps.map(|step| step.name.client).collect();
     Shrunk {
         complete,
+        sizes,
         left: PlanSize {
             faults: faults(plan) as u64,
             operations: operations(plan) as u64,
@@ -57,7 +57,7 @@ impl Runner {
         directory: &Path,
         limit: Duration,
     ) -> Result<Option<(Plan, Judged, bool)>, Problem> {
-        let bucket = finding.bucket();
+        let bucket = mettle_reports::verdict::Bucket::of(finding);
         let Some(found) = found(judged, &bucket).filter(|_| !limit.is_zero()) else {
             return Ok(None);
         };
@@ -95,12 +95,12 @@ impl Runner {
     ) -> Result<Failure, Problem> {
         mettle_output::report::check(directory).map_err(Problem::error)?;
         let finding = wanted(&judged.verdict, check)?;
-        let bucket = finding.bucket();
+        let bucket = mettle_reports::verdict::Bucket::of(finding);
         let original = &plan.clone();
         let seed = plan.seed;
         let before = size(&plan, judged.holds.len());
         let mut report = directory.to_owned();
-        let mut rows = Vec::new();
+        let mut sizes = String::new();
         let mut is_complete = false;
         let smallest = self.search(original, &judged, finding, directory, limit)?;
         let is_shrunk = smallest.is_some();
@@ -116,10 +116,7 @@ impl Runner {
                 });
                 add_to_page(directory, PageAddition::Shrunk, &data)?;
             }
-            rows.push(("shrunk", format!("to {left}; from {before}")));
-            rows.extend(
-                (!is_complete).then(|| ("further", crate::report::commands(directory).shrink)),
-            );
+            sizes = Shrunk::sizes(&left, &before);
         }
         let finding = wanted(&judged.verdict, Some(&bucket.checker))?;
         let mut job = self.report_job(plan.clone(), &report);
@@ -131,6 +128,21 @@ impl Runner {
             judged = self.run(&job)?;
         }
         let finding = wanted(&judged.verdict, Some(&bucket.checker))?;
+        let check = Some(&*finding.checker);
+        let shrunk = shrunk(&plan, &judged, is_complete, sizes, &report);
+        let view = if is_shrunk {
+            let mut view =
+                shrunk.view(check, directory, crate::report::tool()).map_err(Problem::error)?;
+            view.rows.extend(export_row(&judged, check, &report));
+            view
+        } else {
+            view(&judged, check, &report)
+        };
+        if is_shrunk && self.is_command {
+            let limit = AFTER_SHRINK.min(limit / 6);
+            self.reseeded(&plan, |runs| runs.measure(&finding.checker, limit, &report))
+                .map_err(Problem::error)?;
+        }
         Ok(Failure {
             seed,
             runs_before: 0,
@@ -140,9 +152,9 @@ impl Runner {
             reason: finding.reason.clone(),
             faults: faults(&plan),
             operations: operations(&plan),
-            status: finding.verdict,
-            text: describe(&judged, finding, &rows, &report),
-            shrunk: shrunk(&plan, &judged, is_complete, &report),
+            view,
+            rest: Vec::new(),
+            shrunk,
             report,
         })
     }

@@ -19,7 +19,11 @@ impl Runner {
         let Some(other) = other.ok().filter(|other| other.has_failed_to_start) else {
             return Ok(judged);
         };
-        let head = format!("the system never serves: {}", other.verdict.findings[0].reason);
-        Err(Problem::Error([vec![head], other.stacks].concat().join("\n  ")))
+        let first = &other.verdict.findings[0];
+        let head = format!(
+            "the system never serves: {}",
+            other.verdict.with_names(&first.reason, first.fatal_message.as_deref())
+        );
+        Err(Problem::Error([vec![head], other.excerpt.details].concat().join("\n  ")))
     }
 }

@@ -5,9 +5,9 @@ use std::fmt;
 
 use mettle_checker::display::count;
 use mettle_libc::DATA_DIR;
+use mettle_page::verdict::Row;
 use mettle_probes::hook::{Kind, Site, sites};
-use mettle_reports::sweep::KnownRuns;
-use mettle_reports::verdict::{LEADER_CHANGES, NOT_CHECKED, Status, Verdict};
+use mettle_reports::verdict::{DISK, Finding, LEADER_CHANGES, NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::fault;
 use mettle_scenarios::kinds::ProcessState;
 use mettle_sweep::driver::Objection;
@@ -21,7 +21,7 @@ use crate::verdict::{
     ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, PUBLISHED, REQUESTED, RESTARTS,
     STEADY_CALLS, SYNCS, THREAD_SWITCHES, WAIVED,
 };
-use crate::{fault_list, promises, scenario};
+use crate::{promises, scenario};
 
 /// Maximum number of sites other than `sometimes!` that are listed as never reached.
 const SHOWN_SITES: usize = 5;
@@ -29,7 +29,7 @@ const SHOWN_SITES: usize = 5;
 /// A sweep in which fewer than one of this many operations succeed does not pass.
 const CALLS_PER_SUCCESS_MAX: u64 = 10;
 
-/// The totals of a test's runs, all of which passed. It displays as one line.
+/// The totals of a test's runs, all of which passed. It displays as what they proved, and what they did not test.
 #[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Summary {
@@ -69,7 +69,8 @@ pub struct Summary {
     pub switches: u64,
     /// A hash of all events of all runs. It is the same for the same program and seeds.
     pub hash: u128,
-    test: String,
+    /// The summary of the sweep.
+    text: String,
     /// Whether the scenario asks for faults.
     names_faults: bool,
     /// How the user gets the families of fault that were not drawn. `None` if the plan is not drawn from a list.
@@ -86,26 +87,24 @@ pub struct Summary {
     planned_faults: u64,
     /// How often each planned kind of fault has fired.
     fired: BTreeMap<String, u64>,
-    /// How often each excuse was used.
-    excuses: BTreeMap<String, u64>,
-    known: KnownRuns,
     exposure: known::Exposure,
     unreached: BTreeSet<Site>,
     /// How often each assertion of a program has held.
     assertions: BTreeMap<String, u64>,
     published: BTreeSet<String>,
     ignored_keys: Vec<String>,
-    /// The number of runs with each note, by whether it names something that was not checked.
-    notes: BTreeMap<(bool, String), usize>,
+    /// The remarks on the test itself, and the notes of its runs.
+    remarks: Vec<String>,
+    pub(super) notes: BTreeSet<String>,
 }
 
 impl Summary {
     pub(super) fn new(runner: &Runner) -> Result<Summary, Problem> {
-        let Runner { test, name, .. } = runner;
-        let mut summary = Summary { test: name.clone(), unreached: sites(), ..Summary::default() };
+        let test = &runner.test;
+        let mut summary = Summary { unreached: sites(), ..Summary::default() };
         if test.system.is_single_process() {
             let note = "single process: statics were shared, and survived each restart";
-            summary.notes.insert((false, note.to_owned()), 0);
+            summary.remarks.push(note.to_owned());
         }
         let Plans::Drawn(scenario) = &runner.plans else {
             let ignored_keys = test.options.keys().map(ToString::to_string).collect();
@@ -118,26 +117,26 @@ impl Summary {
             names_faults: swarm.is_some() || !scenario.faults.is_empty(),
             draws_all: swarm.map(|swarm| {
                 let is_listed = |kind: &str| swarm.only.iter().any(|word| word == kind);
-                if fault_list::families_without(is_listed).is_empty() {
-                    "another seed"
-                } else {
-                    draws_all
-                }
+                if fault::list::missing(is_listed).is_empty() { "another seed" } else { draws_all }
             }),
             ignored_keys: scenario::ignored_keys(&test.source).map_err(Problem::Error)?,
             ..summary
         })
     }
 
+    pub(super) fn with_text(self, text: String) -> Summary {
+        Summary { text, ..self }
+    }
+
     /// Names the families of fault that no run has drawn.
-    pub(super) fn not_drawn(&self) -> Option<String> {
-        let families = fault_list::families_without(|kind| self.fired.contains_key(kind));
+    fn not_drawn(&self) -> Option<String> {
+        let families = fault::list::missing(|kind| self.fired.contains_key(kind));
         let draws_all = self.draws_all.filter(|_| !families.is_empty())?;
-        Some(format!("not drawn: {} ({draws_all} has them)", families.join(", ")))
+        Some(format!("{} ({draws_all} has them)", families.join(", ")))
     }
 
     /// Names what the test asks for or promises, and no run has examined.
-    pub(super) fn not_tested(&self) -> Option<String> {
+    fn not_tested(&self) -> Option<String> {
         let others = [
             (self.leader_changes, "a failover, because the leader never changed"),
             (self.steady_calls, "errors and timeouts, because the cluster never became steady"),
@@ -145,7 +144,7 @@ impl Summary {
         let others = others.into_iter().filter(|(count, _)| *count == Some(0));
         let idle = self.never_worked().map(|what| format!("{what}, which never worked"));
         let all = idle.chain(others.map(|(_, what)| what.to_owned())).collect::<Vec<_>>();
-        (!all.is_empty()).then(|| format!("not tested: {}", all.join("; ")))
+        (!all.is_empty()).then(|| all.join("; "))
     }
 
     fn never_worked(&self) -> impl Iterator<Item = &str> {
@@ -210,15 +209,12 @@ impl Summary {
         }
         let waived = verdict.seen.iter().filter(|(name, _)| name.starts_with(WAIVED));
         self.waived += waived.map(|(_, count)| count).sum::<u64>();
-        for (name, uses) in mettle_excuses::counted(&verdict.seen) {
-            *self.excuses.entry(name.to_owned()).or_default() += uses;
-        }
-        known::tally(&mut self.known, verdict, "");
         self.exposure.add(verdict);
         // A note that is a violation is that of a known failure.
-        for note in verdict.notes.iter().filter(|it| it.verdict == Status::Unknown) {
-            *self.notes.entry((note.checker == NOT_CHECKED, note.reason.clone())).or_default() += 1;
-        }
+        let is_remark = |note: &&Finding| {
+            note.verdict == Status::Unknown && ![NOT_CHECKED, DISK].contains(&&*note.checker)
+        };
+        self.notes.extend(verdict.notes.iter().filter(is_remark).map(|note| note.reason.clone()));
         for fault in &verdict.faults {
             self.planned_faults += fault.armed;
             self.faults += fault.fired;
@@ -310,86 +306,63 @@ impl Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Summary { test, seconds, effective_faults, .. } = self;
-        let some = |number: u64, noun| count(number as usize, noun);
-        write!(f, "mettle: {test}: {} passed: {seconds:.0} s simulated, ", some(self.runs, "run"))?;
-        write!(
-            f,
-            "{}, {} ({effective_faults} with effect), ",
-            some(self.operations, "operation"),
-            some(self.faults, "fault")
-        )?;
-        let counts = [
-            (self.errors, "error"),
-            (self.unknown, "unknown outcome"),
-            (self.refused, "refusal"),
-            (self.restarts, "restart"),
-            (self.waived, "waived check"),
-        ];
-        let optional = [
-            (self.holds, "held thread"),
-            (self.checks, "own check"),
-            (self.stops, "graceful stop"),
-            (self.caught_panics, "caught panic"),
-            (self.buggified, "buggified call"),
-        ];
-        let mut counts =
-            counts.into_iter().chain(optional.into_iter().filter(|(number, _)| *number > 0));
-        counts.try_for_each(|(number, noun)| write!(f, "{}, ", some(number, noun)))?;
-        if let Some(changes) = self.leader_changes {
-            write!(f, "{} of leader, ", some(changes, "change"))?;
-        }
-        write!(
-            f,
-            "{}, {} KiB sent, hash {:016x}",
-            some(self.syncs, "sync"),
-            self.bytes_sent.div_ceil(1024),
-            self.hash as u64
-        )?;
-        self.write_remarks(f)
+        f.write_str(&self.text)
     }
 }
 
 impl Summary {
-    /// Writes what was not tested, allowed or excused.
-    fn write_remarks(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let idle: Vec<&str> = self
-            .fired
-            .iter()
-            .filter(|(_, times)| **times == 0)
-            .map(|(kind, _)| kind.as_str())
-            .collect();
-        if !idle.is_empty() {
-            write!(f, "; never fired: {}", idle.join(", "))?;
-        }
-        self.not_tested()
-            .into_iter()
-            .chain(self.not_drawn())
-            .try_for_each(|it| write!(f, "; {it}"))?;
-        if self.allowed != Tolerated::default() {
-            write!(f, "; allowed: {}", self.allowed)?;
-        }
-        if let Some(excuses) = mettle_excuses::listed(&self.excuses) {
-            write!(f, "; excused: {excuses}")?;
-        }
-        self.known.lines().iter().try_for_each(|line| write!(f, "; {line}"))?;
-        if !self.ignored_keys.is_empty() {
-            write!(f, "; ignored scenario keys: {}", self.ignored_keys.join(", "))?;
-        }
-        if let unreached @ [_, ..] = &self.unreached()[..] {
-            let shown = unreached.len().min(self.never_true() + SHOWN_SITES);
-            write!(f, "; never reached: {}", unreached[..shown].join(", "))?;
-            if let more @ 1.. = unreached.len() - shown {
-                write!(f, " and {more} more")?;
-            }
-        }
-        self.notes.iter().try_for_each(|((is_unchecked, note), runs)| {
-            if *is_unchecked {
-                write!(f, "; not checked in {}: {note}", count(*runs, "run"))
-            } else {
-                write!(f, "; {note}")
-            }
-        })
+    /// Returns the rows that this harness adds to a pass: what else held, what happened, and what was not tested.
+    pub(super) fn rows(&self) -> Vec<Row> {
+        let some = |(number, noun): (u64, &str)| count(number as usize, noun);
+        let allowed = if self.waived > 0 {
+            format!(", apart from {}", some((self.waived, "waived check")))
+        } else {
+            String::new()
+        };
+        let optional = [
+            (self.holds, "held thread"),
+            (self.stops, "graceful stop"),
+            (self.caught_panics, "caught panic"),
+            (self.buggified, "buggified call"),
+        ];
+        let counts =
+            [(self.errors, "error"), (self.restarts, "restart"), (self.syncs, "sync")].into_iter();
+        let counts: Vec<String> =
+            counts.chain(optional.into_iter().filter(|it| it.0 > 0)).map(some).collect();
+        let unreached = self.unreached();
+        let shown = unreached.len().min(self.never_true() + SHOWN_SITES);
+        let more = if shown < unreached.len() {
+            format!(" and {} more", unreached.len() - shown)
+        } else {
+            String::new()
+        };
+        let rows = [
+            (
+                "health",
+                Some(format!(
+                    "no panic, no unexplained error, exit or hang, and it recovered{allowed}"
+                )),
+            ),
+            (
+                "activity",
+                Some(format!("{}, {} KiB sent", counts.join(", "), self.bytes_sent.div_ceil(1024))),
+            ),
+            ("not tested", self.not_tested()),
+            ("not drawn", self.not_drawn()),
+            (
+                "unreached",
+                (shown > 0)
+                    .then(|| format!("never reached: {}{more}", unreached[..shown].join(", "))),
+            ),
+            (
+                "note",
+                (!self.ignored_keys.is_empty())
+                    .then(|| format!("ignored scenario keys: {}", self.ignored_keys.join(", "))),
+            ),
+        ];
+        let rows = rows.into_iter().filter_map(|(label, text)| Some((label, text?)));
+        let remarks = self.remarks.iter().map(|remark| ("note", remark.clone()));
+        rows.chain(promises::row(self.allowed)).chain(remarks).collect()
     }
 }
 

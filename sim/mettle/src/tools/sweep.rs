@@ -6,16 +6,15 @@ use mettle_reports::sweep::page::table_sections;
 use mettle_reports::verdict::Status;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
-use mettle_sweep::driver::{
-    self, Driver, Finished, Input, Objection, Output, Progress, Remarks, Review, Shrinking,
-};
+use mettle_sweep::console::Console;
+use mettle_sweep::driver::{self, Driver, Finished, Input, Objection, Output, Remarks, Review};
 use mettle_sweep::flags::{OutputFlags, SweepFlags};
-use mettle_sweep::{Interrupt, Outcome, RunRecord, SampleRate, command_line};
+use mettle_sweep::{Outcome, RunRecord, command_line};
 
 use super::runner::{Plans, Runner};
 use super::seed_runs::SeedRuns;
 use super::{Problem, Summary, Test, groups, say};
-use crate::report::{commands, tool, write_program};
+use crate::report::{tool, write_program};
 use crate::{holds, planner};
 
 /// Sums the runs that pass.
@@ -47,32 +46,25 @@ impl Review for Reviewer<'_> {
     }
 
     fn remarks(&self, summary: &driver::Summary) -> Remarks {
-        let unreached = self.passed.unreached();
-        let unreached = (!unreached.is_empty() && self.passed.runs > 0)
-            .then(|| format!("never reached: {}", unreached.join(", ")));
+        let Summary { notes, hash, runs, .. } = &self.passed;
+        let notes = notes.iter().map(|note| ("note", note.clone()));
+        let hash = ("hash", format!("{:016x}", *hash as u64));
+        // Beside a failure, the totals of the other runs would mislead.
+        let has_passed = *runs > 0 && self.passed_before.is_empty();
         Remarks {
             objections: self.objection().into_iter().collect(),
-            lines: [self.passed.not_tested(), self.passed.not_drawn(), unreached]
+            rows: self
+                .passed
+                .rows()
                 .into_iter()
-                .flatten()
+                .chain(notes)
+                .chain([hash])
+                .filter(|_| has_passed)
                 .collect(),
+            more_rows: Vec::new(),
             sections: table_sections(&summary.coverage),
         }
     }
-}
-
-/// A test prints nothing until it ends.
-struct Silent;
-
-impl Progress for Silent {
-    fn line(&self, _: &str) {}
-}
-
-/// The result of a sweep.
-pub(super) struct Swept {
-    pub(super) finished: Finished,
-    /// `None` if all its failures come from a checkpoint, which does not have their details.
-    pub(super) details: Option<Result<Summary, Problem>>,
 }
 
 pub(super) fn output<'a>(flags: &'a OutputFlags, directory: &'a std::path::Path) -> Output<'a> {
@@ -81,10 +73,15 @@ pub(super) fn output<'a>(flags: &'a OutputFlags, directory: &'a std::path::Path)
     Output {
         flags,
         directory,
-        name: "mettle sweep",
+        tool: tool(),
         command: command_line(tool(), words.into_iter().skip_while(|word| word == "mettle")),
-        shrink_command: |report| commands(report).shrink,
     }
+}
+
+/// Returns a plan with another seed.
+pub(super) fn reseeded(plan: &Plan, seed: u64) -> Plan {
+    // Once its bug is fixed, a fault of the plan may have no effect.
+    Plan { seed, floor: Floor { traffic: BTreeMap::new(), ..plan.floor.clone() }, ..plan.clone() }
 }
 
 impl Runner {
@@ -95,56 +92,58 @@ impl Runner {
             return Err(Problem::error("the range of seeds is empty"));
         }
         let default = if matches!(self.plans, Plans::Saved(_)) { 0..0 } else { 0..10 };
-        let flags =
-            SweepFlags { seeds: Some(seeds.unwrap_or(default).into()), ..SweepFlags::default() };
+        let flags = self.completed(SweepFlags {
+            seeds: Some(seeds.unwrap_or(default).into()),
+            ..SweepFlags::default()
+        });
         let repro = crate::report::command("sweep", &self.directory) + " --seeds";
-        let swept = self.sweep_with(flags, &repro, &Silent)?;
-        swept.details.expect("a test has no checkpoint")
+        let runs = SeedRuns::new(self, &repro, &flags);
+        let (finished, reviewer) = self.sweep_with(&flags, &runs, Console::silent())?;
+        if !finished.groups.is_empty() {
+            return Err(groups::problem(
+                &finished,
+                &runs,
+                &reviewer.passed_before,
+                flags.keep_going,
+            ));
+        }
+        match reviewer.objection() {
+            Some(Objection::Error(why) | Objection::Unknown(why)) => Err(Problem::Error(why)),
+            None => Ok(reviewer.passed.with_text(finished.view.to_string())),
+        }
     }
 
-    /// Sweeps with these flags and the test's own options. With a seed appended, `repro` repeats a run.
+    /// Adds the test's own options to the flags of a sweep.
+    pub(super) fn completed(&self, flags: SweepFlags) -> SweepFlags {
+        let search = &self.test.search;
+        SweepFlags {
+            keep_going: flags.keep_going || search.keeps_going,
+            twice: flags.twice || search.twice,
+            shrink_for: flags.shrink_for.or(Some(search.shrink_for)),
+            crash_points: flags.crash_points.or(Some(search.crash_points)).filter(|most| *most > 0),
+            ..flags
+        }
+    }
+
     pub(super) fn sweep_with(
         &self,
-        mut flags: SweepFlags,
-        repro: &str,
-        progress: &dyn Progress,
-    ) -> Result<Swept, Problem> {
+        flags: &SweepFlags,
+        runs: &SeedRuns<'_>,
+        console: Console,
+    ) -> Result<(Finished, Reviewer<'_>), Problem> {
         self.warn();
         write_program(&self.directory, &self.program)
             .map_err(|error| Problem::error(format!("{}: {error}", self.directory.display())))?;
-        let search = &self.test.search;
-        // A night that stopped at an old failure would never find a new one.
-        let keeps_going = flags.keep_going || search.keeps_going || flags.output.nightly.is_some();
-        flags.max_failures = flags.max_failures.or((!keeps_going).then_some(1));
-        if search.twice {
-            flags.same = SampleRate::ALL;
-        }
-        let shrink_for = flags.shrink_for.unwrap_or(search.shrink_for);
-        let first_seed = if let Plans::Saved(plan) = &self.plans { Some(plan.seed) } else { None };
         let driver = Driver {
-            flags: &flags,
+            flags,
             inputs: vec![Input { name: self.name.clone(), weight: None }],
-            first_seed,
+            first_seed: if let Plans::Saved(plan) = &self.plans { Some(plan.seed) } else { None },
             is_ordered: true,
-            is_one_seed_at_a_time: search.crash_points > 0,
-            shrinking: if shrink_for.is_zero() { Shrinking::Never } else { Shrinking::Afterwards },
-            interrupt: Interrupt::default(),
+            console,
             output: output(&flags.output, &self.directory),
         };
-        let stops_at_failure = flags.max_failures == Some(1);
-        let mut runs = SeedRuns::new(self, repro, shrink_for, stops_at_failure);
-        runs.hashes_files = flags.checkpoint.is_some();
         let mut reviewer = Reviewer::new(Some(&self.test), Summary::new(self)?);
-        let finished = driver.run(&runs, &mut reviewer, progress).map_err(Problem::Error)?;
-        let details = if finished.groups.is_empty() {
-            Some(match reviewer.objection() {
-                Some(Objection::Error(why) | Objection::Unknown(why)) => Err(Problem::Error(why)),
-                None => Ok(reviewer.passed),
-            })
-        } else {
-            groups::problem(&finished, &runs, &reviewer.passed_before, !stops_at_failure).map(Err)
-        };
-        Ok(Swept { finished, details })
+        Ok((driver.run(runs, &mut reviewer).map_err(Problem::Error)?, reviewer))
     }
 
     pub(super) fn warn(&self) {
@@ -175,11 +174,7 @@ impl Runner {
     pub(super) fn plan(&self, seed: u64) -> Result<Plan, String> {
         let scenario = match &self.plans {
             Plans::Drawn(scenario) => scenario,
-            Plans::Saved(plan) => {
-                // Once its bug is fixed, a fault of the plan may have no effect.
-                let floor = Floor { traffic: BTreeMap::new(), ..plan.floor.clone() };
-                return Ok(Plan { seed, floor, ..Plan::clone(plan) });
-            }
+            Plans::Saved(plan) => return Ok(reseeded(plan, seed)),
         };
         let system = &self.test.system;
         let mut plan = planner::plan(scenario, seed, system);

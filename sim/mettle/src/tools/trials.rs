@@ -105,12 +105,12 @@ impl<'a, T: Clone + Serialize + DeserializeOwned> Trials<'a, T> {
             return Ok(Some(result.clone()));
         }
         let left_ns = self.limits.left().as_nanos().min(u64::MAX.into()) as u64;
-        if left_ns == 0 {
+        if self.limits.reached().is_some() {
             return Ok(None);
         }
         // In a Rust test, another limit would move the system's allocations, and so could change the run.
         if job.rules.settings.is_some() {
-            job.rules.real_time_ns = Some(job.rules.real_time_limit_ns().min(left_ns));
+            job.rules.real_time_ns = Some(job.rules.real_time_limit_ns().min(left_ns.max(1)));
         }
         let judged = self.runner.run(&job);
         if judged.is_err() && self.limits.reached().is_some() {

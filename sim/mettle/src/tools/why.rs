@@ -1,23 +1,25 @@
 //! Finds when a failure became inevitable, and which faults caused it, with the search of `mettle-plans`.
 
-use std::path::Path;
-use std::time::Duration;
-
 use mettle_checker::display::{count, time};
 use mettle_plans::shrink::finding;
 use mettle_plans::why::{Continuations, analyze};
-use mettle_reports::excerpt::interleave;
+
 use mettle_reports::html::PageAddition;
-use mettle_reports::verdict::{Bucket, Finding};
+use mettle_reports::verdict::Bucket;
 use mettle_scenarios::Plan;
-use mettle_sweep::pool;
+use mettle_sweep::command::why::explain;
+use mettle_sweep::console::Console;
+use mettle_sweep::{interrupt, pool};
 use mettle_world::stream::Fork;
 
 use super::Problem;
+use super::arguments::Search;
+use super::failure::{view, wanted};
 use super::runner::Runner;
 use super::shrink::add_to_page;
 use super::trials::Trials;
-use crate::job::{Job, Judged};
+use crate::job::Job;
+use crate::report::commands;
 
 /// The number of continuations from each point in time.
 const FUTURES: usize = 8;
@@ -58,7 +60,7 @@ impl Continuations for Futures<'_> {
                 .run(job, |judged| Ok(finding(&judged?.verdict.findings, &self.bucket).is_some()))
         };
         let (mut failing, mut last) = (0, Ok(Some(true)));
-        pool::in_order(1..=futures as u64, pool::cores(), work, Result::is_err, |fails| {
+        pool::in_order(1..=futures as u64, self.runner.jobs, work, Result::is_err, |fails| {
             failing += u64::from(matches!(fails, Ok(Some(true))));
             last = fails;
             last.as_ref().is_ok_and(|fails| fails.is_some_and(goes_on))
@@ -72,17 +74,15 @@ impl Continuations for Futures<'_> {
 }
 
 impl Runner {
-    /// Analyzes a finding of the run whose report is in `directory`. Adds the result to its page, and returns the text.
-    pub(super) fn why(
-        &self,
-        plan: &Plan,
-        judged: &Judged,
-        found: &Finding,
-        directory: &Path,
-        limit: Duration,
-    ) -> Result<String, Problem> {
+    /// Analyzes a finding of a report's run, adds the result to its page, and prints it.
+    pub(super) fn why(&mut self, Search { rerun, limits }: &Search) -> Result<u8, Problem> {
+        self.jobs = limits.jobs.get();
+        let (directory, limit) = (&*rerun.of.report, limits.time_limit());
+        let (plan, judged) = &self.reproduce(directory, rerun.force)?;
+        let found = wanted(&judged.verdict, rerun.of.check.as_deref())?;
+        interrupt::install();
         let end_ns = found.at_ns.unwrap_or((judged.verdict.sim_seconds * 1e9) as u64);
-        let bucket = found.bucket();
+        let bucket = Bucket::of(found);
         let limit = limit.saturating_sub(CLOSING_RUNS * judged.real_time).max(limit / 2);
         let trials = Trials::open(self, &directory.join(JOURNAL), judged, &bucket, limit)?;
         let mut futures = Futures { runner: self, bucket, trials };
@@ -91,38 +91,14 @@ impl Runner {
         let certain_ns = cause.certain_ns.filter(|at_ns| *at_ns > 0);
         let mut job = self.job_around(plan.clone(), certain_ns.or(Some(end_ns)));
         job.output.usual_lines = self.usual_lines(plan);
-        let Judged { events, excerpt, verdict, .. } = self.run(&job)?;
+        let around = self.run(&job)?;
         let mut data = serde_json::json!(cause);
         (data["checker"], data["shown_ns"], data["events"]) =
-            (found.checker.clone().into(), found.at_ns.into(), serde_json::json!(events));
+            (found.checker.clone().into(), found.at_ns.into(), serde_json::json!(around.events));
         add_to_page(directory, PageAddition::Why, &data)?;
-        let [before, after] = events;
-        let mut lines =
-            vec![format!("{}: {}", found.checker, found.reason), cause.describe(found.at_ns)];
-        if verdict.findings.first() == Some(found) && !verdict.course.is_empty() {
-            lines.push("\nbefore the violation".to_owned());
-            let course = interleave(&verdict.course, &excerpt).into_iter();
-            lines.extend(
-                course.map(|event| format!("  {:>12}  {}", time(event.at_ns), event.words)),
-            );
-        }
-        lines.push(format!(
-            "\nevents around {}",
-            certain_ns.map_or("the violation", |_| "that time")
-        ));
-        lines.extend(
-            before.into_iter().chain(certain_ns.map(|_| cause.divider().to_owned())).chain(after),
-        );
-        lines.push("\nfaults up to that time".to_owned());
-        lines.extend(cause.faults.iter().map(ToString::to_string));
-        lines.extend(
-            (cause.faults.is_empty() && cause.not_asked == 0).then(|| "    none".to_owned()),
-        );
-        lines
-            .extend((cause.not_asked > 0).then(|| {
-                format!("    {} more not analyzed: raise --max-seconds", cause.not_asked)
-            }));
-        lines.push(format!("\nreport {}", directory.join("index.html").display()));
-        Ok(lines.join("\n"))
+        let mut view = view(&around, Some(&found.checker), directory);
+        explain(&mut view, &around.verdict, &cause, &around.events, &commands(directory));
+        Console::new(rerun.json).show(&view, &data)?;
+        Ok(found.verdict.exit_code())
     }
 }

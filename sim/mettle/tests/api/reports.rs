@@ -76,12 +76,12 @@ fn an_unsynced_directory_fails_only_under_posix() {
         &found,
         "sweep --seeds 1..3 --keep-going --file-system posix",
         1,
-        "2 of 2 runs failed, in 1 group",
+        "failed       2 runs, first with seed 1: ",
     );
 
     let plan = scratch(&found).join("saved.json");
-    command(&found, "save out/saved.json", 0, ".plan(");
-    command(&found, "save out/saved.json", 4, "File exists");
+    command(&found, "save out/saved.json --max-seconds 0", 0, ".plan(");
+    command(&found, "save out/saved.json", 4, "saved.json: it exists");
     let again = fails(sim.clone().faults("").plan(&plan), "no_error", &parts);
     let events = |it: &Failure| fs::read(it.report.join("trace.txt")).unwrap();
     assert!(again.report != found.report && events(&again) == events(&found));
@@ -96,10 +96,10 @@ fn a_plan_must_fit_its_test() {
     let found =
         fails(sim(2), "linearizability", &["also occurs under journalled", "nothing was lost"]);
     let plan = found.report.join("journalled/plan.json");
-    fails(sim(2).plan(&plan), "linearizability", &["profile  journalled"]);
+    fails(sim(2).plan(&plan), "linearizability", &["profile      journalled"]);
     // Older reports have no options.
     fs::remove_file(plan.with_file_name("options.json")).unwrap();
-    fails(sim(2).plan(&plan), "linearizability", &["profile  posix"]);
+    fails(sim(2).plan(&plan), "linearizability", &["profile      posix"]);
     rejects(sim(1).plan(&plan), "it needs 2 clients, and the test has 1");
     rejects(Sim::engine_without_model(open_tables).plan(&plan), "the test has no model");
     rejects(sim(2).plan("Cargo.toml"), "Cargo.toml is not a plan");
@@ -144,8 +144,9 @@ fn a_sweep_that_keeps_going_shrinks_one_run_for_each_error() {
     let found = fails(
         sim.seeds(0..12).keep_going().shrink_for(ms(200)),
         "no_error",
-        &["of 12 runs failed, in 2 groups"],
+        &["of 12 runs did not pass"],
     );
+    assert_eq!(found.to_string().matches("\n  failed  ").count(), 2, "{found}");
     let [other] = &found.others[..] else { panic!("{found}") };
     assert!((3..12).contains(&(found.runs + other.runs)), "{found}");
     assert_ne!(found.reason.contains("Checksum"), other.reason.contains("Checksum"));
@@ -195,7 +196,7 @@ fn a_hang_is_shown_where_work_stopped() {
         .map(|at| format!("{{ kind = 'kill', at = '{at}ms', for = '100ms' }}"));
     let sim = short(Sim::engine::<Locked>(1), 1, &kills.join(",")).recover_within(ms(1000));
     for (sim, check) in [(sim.clone().allow_hangs(), "converge"), (sim, "no_hang")] {
-        let found = fails(sim, check, &["0.600000 s  kill m1", "from here on"]);
+        let found = fails(sim, check, &["0.600000 s  fault: kill m1", "from here on"]);
         assert_eq!(found.to_string().matches("kill m1").count(), 1, "{found}");
         assert!(page(&found).contains("\"focus_ns\":{"));
     }

@@ -41,7 +41,7 @@ fn the_commands_start_the_test_that_a_report_names() {
     run("why", &report, 1, "power_loss of m1                 cause: removing it lets the run pass");
     run("shrink", &report, 1, "to 1 fault, 1 operation, 1 node");
     run("replay", &report.join("smallest"), 1, "the same as recorded");
-    run("sweep --seeds 7..9", &report, 1, "seed 7 fails: linearizability");
+    run("sweep --seeds 7..9", &report, 1, "1 run, first with seed 7: linearizability");
     let page = std::fs::read_to_string(report.join("index.html")).unwrap();
     assert!(page.contains("\"certain_ns\":") && page.contains("smallest/index.html"));
 
@@ -53,7 +53,8 @@ fn the_commands_start_the_test_that_a_report_names() {
         std::fs::write(&path, std::fs::read_to_string(&path).unwrap().replace(from, to)).unwrap();
     };
     edit("plan.json", "\"none\"", "\"all\"");
-    run("replay", &report, 0, "passes; the run is not the recorded one");
+    run("replay", &report, 4, "plan.json has changed\n  it now passes");
+    run("replay --force", &report, 0, "replay       not the recorded run");
     run("shrink", &report, 4, "this is not the recorded run");
     edit("plan.json", "\"append\"", "\"put\"");
     run("replay", &report, 4, "is not one of this model");

@@ -116,7 +116,7 @@ fn an_error_needs_an_explanation_in_its_own_process() {
     }
     let summary = slots::<FAILS_A_CALL>("").allow_errors().try_run().unwrap();
     assert!(summary.waived > 3 && summary.waived == summary.errors, "{summary}");
-    assert!(summary.to_string().contains("not checked in 1 run: `no_error`"), "{summary}");
+    assert!(summary.to_string().contains("not checked  in 1 run: `no_error`"), "{summary}");
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn a_run_without_a_success_does_not_pass() {
 fn the_summary_names_ignored_keys() {
     let summary =
         slots::<CORRECT>("").scenario(&(with_faults(1, KILL) + "watchers = 3")).try_run().unwrap();
-    assert!(summary.to_string().contains("ignored scenario keys: traffic.watchers;"), "{summary}");
+    assert!(summary.to_string().contains("ignored scenario keys: traffic.watchers\n"), "{summary}");
 }
 
 #[test]

@@ -55,7 +55,7 @@ impl Found {
 
 /// Returns the first failure that belongs to `bucket`.
 pub fn finding<'f>(findings: &'f [Finding], bucket: &Bucket) -> Option<&'f Finding> {
-    findings.iter().find(|finding| is_failure(finding) && finding.bucket() == *bucket)
+    findings.iter().find(|finding| is_failure(finding) && Bucket::of(finding) == *bucket)
 }
 
 /// Returns whether a finding can be shrunk. An unknown verdict cannot, because small runs are often inconclusive.

@@ -296,3 +296,9 @@ fn unwritten(path: &Path, cause: &std::io::Error) -> String {
 
 #[cfg(test)]
 mod tests;
+
+/// Returns whether a file is the checkpoint of a sweep of `mettled` or etcd.
+pub fn is_of_etcd(path: &Path) -> bool {
+    let is_it = |run: &RunRecord| matches!(&run.judged, crate::Outcome::Verdict(verdict) if verdict.is_of_etcd());
+    read(path).is_ok_and(|checkpoint| checkpoint.ended.iter().any(is_it))
+}

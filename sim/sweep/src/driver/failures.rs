@@ -9,15 +9,16 @@
 //! those keep a report.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
+
 use std::path::Path;
 
-use mettle_reports::sweep;
-use mettle_reports::verdict::Bucket;
-use mettle_scenarios::checks::id;
+use mettle_page::verdict::VerdictView;
+use mettle_reports::commands::Commands;
+use mettle_reports::verdict::{Bucket, Finding};
+use mettle_reports::{checks, sweep, view};
+
 use serde::{Deserialize, Serialize};
 
-use super::Shrinking;
 use crate::{Circumstances, Outcome, PlanSize, RunRecord, count};
 
 /// Maximum number of buckets with the same check and message that keep a report.
@@ -52,7 +53,7 @@ impl BucketKey {
         };
         let (bucket, faults) = match &ended.cause {
             Some(cause) => (cause.bucket.clone(), Vec::new()),
-            None => (finding.bucket(), ended.faults.clone()),
+            None => (Bucket::of(&finding), ended.faults.clone()),
         };
         Some(BucketKey { bucket, faults, request: ended.request.clone(), tests })
     }
@@ -79,6 +80,9 @@ pub(super) struct FailedRun {
     faults: Vec<String>,
     #[serde(skip)]
     is_quoted: bool,
+    /// The finding, the rule that it breaks, and the verdict. Only a bucket's example has them.
+    #[serde(skip)]
+    example: Option<Box<(Finding, Option<&'static str>, VerdictView)>>,
 }
 
 /// A bucket's key, failure count and example.
@@ -105,6 +109,9 @@ pub struct Shrunk {
     pub report: String,
     /// The command that runs it.
     pub repro: String,
+    /// The sizes after and before, as text.
+    #[serde(default)]
+    pub sizes: String,
     /// What the failure still needs.
     #[serde(flatten)]
     pub needs: Circumstances,
@@ -147,7 +154,12 @@ impl Buckets {
         let (Some((verdict, finding)), Some(kind)) = (ended.finding(), BucketKey::of(ended)) else {
             return Placement::default();
         };
+        let is_first = self.would_be_example(ended, &kind);
+        let is_of_etcd = matches!(&ended.judged, Outcome::Verdict(verdict) if verdict.is_of_etcd());
+        let rule =
+            if is_of_etcd { checks::meaning } else { checks::general_meaning }(&finding.checker);
         let mut failure = FailedRun {
+            example: is_first.then(|| Box::new((finding.clone(), rule, ended.view()))),
             scenario: ended.scenario.clone(),
             seed: ended.seed,
             verdict,
@@ -158,7 +170,6 @@ impl Buckets {
             faults: ended.faults.clone(),
             is_quoted: ended.cause.as_ref().is_some_and(|cause| cause.is_quoted),
         };
-        let is_first = self.would_be_example(ended, &kind);
         let mut spare = failure.report.take_if(|_| !is_first || !self.has_slot(&kind));
         if failure.report.is_some() && !self.reported.contains(&kind) {
             self.reported.push(kind.clone());
@@ -192,16 +203,9 @@ impl Buckets {
     }
 
     /// Returns a bucket that is yet to be shrunk, and the report of its example.
-    pub(super) fn next_to_shrink(&self, shrinking: Shrinking) -> Option<(BucketKey, String)> {
-        let buckets = self.groups();
-        let candidates: Vec<&Group> = match shrinking {
-            Shrinking::Never => return None,
-            Shrinking::Meanwhile => buckets.iter().collect(),
-            Shrinking::Afterwards => with_examples(&buckets).map(|(_, example)| example).collect(),
-        };
-        candidates
-            .iter()
-            .find_map(|group| Some((group.kind.clone(), group.to_shrink()?.to_owned())))
+    pub(super) fn next_to_shrink(&self) -> Option<(BucketKey, String)> {
+        with_examples(&self.groups())
+            .find_map(|(_, it)| Some((it.kind.clone(), it.to_shrink()?.to_owned())))
     }
 
     /// Records the result of shrinking a bucket's example.
@@ -249,9 +253,9 @@ fn with_examples(buckets: &[Group]) -> impl Iterator<Item = (sweep::Group, &Grou
     })
 }
 
-/// Formats one entry of the sweep's summary for each cause. `shrink` returns the command that shrinks a report.
-pub(super) fn entries(buckets: &[Group], shrink: fn(&Path) -> String) -> Vec<String> {
-    with_examples(buckets).map(|(group, example)| example.entry(&group, shrink)).collect()
+/// Returns the verdict of an example of each cause, with the commands of `tool`.
+pub(super) fn views(buckets: &[Group], tool: &str) -> Vec<VerdictView> {
+    with_examples(buckets).map(|(_, example)| example.view(tool)).collect()
 }
 
 /// Returns whether a run with this verdict can be shrunk. Unknown verdicts and harness errors cannot.
@@ -265,28 +269,41 @@ pub(super) fn unreported(buckets: &[Group]) -> Option<String> {
     let lacking = by_cause(buckets).iter().filter(|it| lacks(&it.messages[0])).count() as u64;
     (lacking > 0).then(|| {
         format!(
-            "no report for {} below: the limits are {REPORTS_PER_MESSAGE} reports per message and \
-             {REPORTS_MAX} per sweep; run a group's `reproduce` command to write its report",
+            "no report for {}: the limits are {REPORTS_PER_MESSAGE} reports per message and \
+             {REPORTS_MAX} per sweep; the page has the command that writes each",
             count(lacking, "failure group")
         )
     })
 }
 
-impl ShrinkOutcome {
-    /// Formats the result as one line of progress output.
-    pub(super) fn line(&self, kind: &BucketKey) -> String {
-        match self {
-            ShrinkOutcome::Run(shrunk) => {
-                format!("shrunk: {}: {}; {}", id(&kind.bucket.checker), shrunk.left, shrunk.repro)
-            }
-            ShrinkOutcome::None(why) => {
-                format!(
-                    "not shrunk: {}: {}",
-                    id(&kind.bucket.checker),
-                    why.lines().next().unwrap_or_default()
-                )
-            }
+impl Shrunk {
+    /// Formats [`Shrunk::sizes`].
+    pub fn sizes(left: &str, before: &str) -> String {
+        if left == before {
+            format!("not at all: it still has {left}")
+        } else {
+            format!("to {left}; from {before}")
         }
+    }
+
+    /// Returns the verdict of the smallest run, for the finding of `check`. `original` is the report that was shrunk.
+    pub fn view(
+        &self,
+        check: Option<&str>,
+        original: &Path,
+        tool: &str,
+    ) -> std::io::Result<VerdictView> {
+        let report = Path::new(&self.report);
+        let commands = Commands {
+            again: self.repro.clone(),
+            shrink: String::new(),
+            ..Commands::of(tool, report)
+        };
+        let mut view = view::of_report(report, check, &commands)?;
+        view.rows.retain(|(label, _)| *label != "run");
+        view.rows.insert(0, ("shrunk", self.sizes.clone()));
+        view.rows.extend((!self.complete).then(|| ("resume", Commands::of(tool, original).shrink)));
+        Ok(view)
     }
 }
 
@@ -299,8 +316,11 @@ impl Group {
 
     /// Converts the bucket for grouping by cause.
     pub(super) fn failure(&self) -> sweep::Failure {
-        let FailedRun { verdict, seed, reason, repro, report, .. } = &self.first;
-        let mut failure = sweep::Failure::new(verdict, &self.kind.bucket, *seed, reason, repro);
+        let FailedRun { verdict, seed, repro, report, example, .. } = &self.first;
+        let (finding, rule, view) = &**example.as_ref().expect("a bucket keeps its example");
+        let mut failure = sweep::Failure::new(verdict, &self.kind.bucket, *seed, finding, repro);
+        failure.rule = rule.map(str::to_owned);
+        failure.seen = view.cause.as_ref().map(|_| view.findings[0].reason.clone());
         (failure.count, failure.report) = (self.count, report.clone());
         failure.request.clone_from(&self.kind.request);
         failure.actions = [&self.first.faults[..], &self.kind.tests].concat();
@@ -319,40 +339,31 @@ impl Group {
         failure
     }
 
-    /// Formats `group`, whose example is that of this bucket.
-    fn entry(&self, group: &sweep::Group, shrink: fn(&Path) -> String) -> String {
-        let Group { kind, first, shrunk, .. } = self;
-        let mut entry =
-            format!("\n{}  {}  {}", first.verdict, count(group.count, "run"), group.title);
-        let mut row = |name: &str, value: &str| {
-            let _ = write!(entry, "\n  {name:<11}{value}");
-        };
-        if !first.faults.is_empty() {
-            row("faults", &first.faults.join(", "));
-        }
-        row("first", &format!("{} seed {}", first.scenario, first.seed));
-        row("reason", first.reason.lines().next().unwrap_or_default());
-        if let Some(folder) = &first.report {
-            row("report", &format!("{folder}/index.html"));
-        }
-        row("reproduce", &first.repro);
-        match shrunk {
-            Some(ShrinkOutcome::Run(shrunk)) => {
-                row("shrunk to", &shrunk.left.to_string());
-                row("run it", &shrunk.repro);
-                let check = id(&kind.bucket.checker);
-                row("its report", &format!("{}/index.html#finding={check}", shrunk.report));
-                if let Some(folder) = first.report.as_ref().filter(|_| !shrunk.complete) {
-                    row("resume", &shrink(Path::new(folder)));
-                }
+    /// Returns the verdict of the example: of its smallest run or its report, if that is on this machine.
+    fn view(&self, tool: &str) -> VerdictView {
+        let FailedRun { report, repro, example, .. } = &self.first;
+        let stored = report.as_deref().map(Path::new).and_then(|report| {
+            if let Some(ShrinkOutcome::Run(shrunk)) = &self.shrunk {
+                return shrunk.view(None, report, tool).ok();
             }
-            Some(ShrinkOutcome::None(why)) => row("not shrunk", why),
-            None => {}
+            view::of_report(
+                report,
+                None,
+                &Commands { again: repro.clone(), ..Commands::of(tool, report) },
+            )
+            .ok()
+        });
+        let mut view = stored
+            .unwrap_or_else(|| example.as_ref().expect("a bucket keeps its example").2.clone());
+        let point = example
+            .iter()
+            .flat_map(|it| &it.2.rows)
+            .find(|(label, _)| *label == crate::record::CRASH_POINT);
+        view.rows.splice(..0, point.filter(|row| !view.rows.contains(row)).cloned());
+        if let Some(ShrinkOutcome::None(why)) = &self.shrunk {
+            view.rows.insert(0, ("not shrunk", why.clone()));
         }
-        if let others @ 1.. = group.messages.len() as u64 - 1 {
-            row("also", &format!("{}, on the page", count(others, "other message")));
-        }
-        entry
+        view
     }
 }
 

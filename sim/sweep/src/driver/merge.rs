@@ -78,16 +78,16 @@ fn notices(shares: &BTreeMap<Shard, Checkpoint>) -> Vec<String> {
     let mut lines = Vec::new();
     for shard in shares.keys().take(1).flat_map(|it| it.siblings()) {
         match shares.get(&shard) {
-            None => lines.push(format!("  shard {shard} is missing")),
+            None => lines.push(format!("shard {shard} is missing")),
             Some(kept) => {
                 let left = kept.wanted() - kept.ended.len() as u64;
                 let by = kept.stopped.map_or_else(String::new, |stopped| format!(" {stopped}"));
                 if left > 0 {
                     let left = count(left, "run");
-                    lines.push(format!("  shard {shard} stopped{by} with {left} remaining"));
+                    lines.push(format!("shard {shard} stopped{by} with {left} remaining"));
                 } else if kept.stopped.is_some() {
                     let made = count(kept.ended.len() as u64, "run");
-                    lines.push(format!("  shard {shard} stopped{by} after {made}"));
+                    lines.push(format!("shard {shard} stopped{by} after {made}"));
                 }
             }
         }

@@ -7,7 +7,8 @@
 //! | `schedule`, `fresh` | decide which runs to make |
 //! | `checkpoint`, `merge` | resume a sweep, and combine its shards |
 //! | `tally`, `summary` | sum the results |
-//! | `failures`, `shrink_queue` | group the failures, and shrink an example of each |
+//! | `failures` | groups the failures, and chooses an example of each to shrink |
+//! | `progress` | shows how far the sweep is |
 //! | `output` | writes the page, the JUnit file and the record of the night |
 
 mod checkpoint;
@@ -15,8 +16,8 @@ mod failures;
 mod fresh;
 mod merge;
 mod output;
+mod progress;
 mod schedule;
-mod shrink_queue;
 mod stopped;
 mod summary;
 mod tally;
@@ -25,16 +26,18 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
+use crate::console::Console;
 use crate::flags::SweepFlags;
-use crate::{FileHashes, Interrupt, Limits, Order, RunRecord, Sweep, count};
-pub use checkpoint::Identity;
+use crate::{FileHashes, Limits, Order, Outcome, RunRecord, Sweep, count, interrupt};
 use checkpoint::{CheckpointWriter, Header};
+pub use checkpoint::{Identity, is_of_etcd};
+use failures::ShrinkOutcome;
 pub use failures::Shrunk;
 pub use merge::merge;
 pub use output::{Finished, Output};
+use progress::Progress;
 pub use schedule::Input;
 use schedule::Schedule;
-use shrink_queue::{Done, Example, ShrinkQueue, Work};
 use stopped::Stopped;
 pub use summary::{Objection, Remarks, Summary};
 use tally::Tally;
@@ -54,8 +57,8 @@ pub trait Subject: Sync {
     /// Writes the report of a failure that becomes an example, unless [`Subject::run`] has done so.
     fn write_report(&self, _run: &mut RunRecord) {}
 
-    /// Shrinks the run of a report, and preserves the failure of `checker`.
-    fn shrink(&self, report: &Path, checker: &str, jobs: usize) -> Result<Shrunk, String>;
+    /// Shrinks the run of a report, and preserves the failure with which its verdict begins.
+    fn shrink(&self, report: &Path) -> Result<Shrunk, String>;
 
     /// Returns what a checkpoint must have been written for.
     fn identity(&self) -> Result<Identity, String>;
@@ -80,26 +83,6 @@ pub trait Review {
     fn remarks(&self, summary: &Summary) -> Remarks;
 }
 
-/// Where a sweep says what it is doing.
-pub trait Progress {
-    /// Prints a line.
-    fn line(&self, text: &str);
-
-    /// Shows that `done` of `all` seeds have run. `all` is 0 once the runs have ended.
-    fn status(&self, _done: u64, _all: u64, _text: &str) {}
-}
-
-/// When the examples of failures are shrunk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Shrinking {
-    /// Not at all.
-    Never,
-    /// Each failure that gets a report, while the sweep continues.
-    Meanwhile,
-    /// One failure of each group, after the last run.
-    Afterwards,
-}
-
 /// One sweep.
 pub struct Driver<'a> {
     /// The command line.
@@ -110,12 +93,8 @@ pub struct Driver<'a> {
     pub first_seed: Option<u64>,
     /// Whether results are recorded in the order of the seeds, so that the outcome does not depend on `--jobs`.
     pub is_ordered: bool,
-    /// Whether the runs of one seed take all jobs.
-    pub is_one_seed_at_a_time: bool,
-    /// When to shrink.
-    pub shrinking: Shrinking,
-    /// Stops the sweep gracefully.
-    pub interrupt: Interrupt,
+    /// Where the progress goes.
+    pub console: Console,
     /// Where the results go.
     pub output: Output<'a>,
 }
@@ -129,30 +108,26 @@ struct Books<'a> {
 
 impl Driver<'_> {
     /// Runs all seeds of all inputs, or one shard of these runs.
-    pub fn run(
-        &self,
-        subject: &dyn Subject,
-        review: &mut dyn Review,
-        progress: &dyn Progress,
-    ) -> Result<Finished, String> {
+    pub fn run(&self, subject: &dyn Subject, review: &mut dyn Review) -> Result<Finished, String> {
         let flags = self.flags;
         self.output.check(flags.shard)?;
         subject.check_reports().map_err(|refusal| refusal.to_string())?;
         let seeds = fresh::seeds(flags)?;
         let schedule = Schedule::new(&self.inputs, seeds, self.first_seed, flags.shard);
-        let tally = Tally::of(&schedule, flags.output.junit.is_some());
+        let tally =
+            Tally::of(&schedule, flags.output.junit.is_some()).open_ended(flags.seeds.is_none());
         let mut books = Books { tally, review, checkpoint: None };
-        let done = self.resume(subject, &schedule, &mut books, progress)?;
+        let done = self.resume(subject, &schedule, &mut books)?;
         self.output.begin(&books.tally, flags.shard)?;
-        progress.line(&self.announcement(&schedule, books.tally.left()));
+        self.console.text(&self.announcement(&schedule, books.tally.left()));
         let is_done =
             |input: usize, seed: u64| done.contains(&(self.inputs[input].name.clone(), seed));
         let runs = schedule.runs().filter(|(input, seed)| !is_done(*input, *seed));
         let written = self
-            .run_all(subject, runs, &mut books, progress)
-            .and_then(|()| self.shrink_rest(subject, &mut books, progress));
+            .run_all(subject, runs, &mut books)
+            .and_then(|()| self.shrink_rest(subject, &mut books));
         let hint = books.tally.hint(flags.checkpoint.is_some()).filter(|_| written.is_ok());
-        let notices = hint.into_iter().map(|hint| format!("  {hint}")).collect();
+        let notices = hint.into_iter().map(str::to_owned).collect();
         books.tally.error = written.err();
         Ok(self.output.finish(&books.tally, books.review, notices, flags.shard))
     }
@@ -163,10 +138,9 @@ impl Driver<'_> {
         subject: &dyn Subject,
         schedule: &Schedule<'_>,
         books: &mut Books<'_>,
-        progress: &dyn Progress,
     ) -> Result<BTreeSet<(String, u64)>, String> {
         let Some(file) = &self.flags.checkpoint else { return Ok(BTreeSet::new()) };
-        let header = Header::new(subject.identity()?, schedule, self.flags.same);
+        let header = Header::new(subject.identity()?, schedule, self.flags.repeated());
         let (writer, kept) = CheckpointWriter::open(file, &header)?;
         let passed = kept.ended.iter().find(|run| run.finding().is_none());
         if let Some(change) = subject.change(&kept.files(), passed.map(|run| run.seed)) {
@@ -181,26 +155,33 @@ impl Driver<'_> {
         kept.add_to(&mut books.tally, books.review);
         if !kept.ended.is_empty() {
             let done = count(kept.ended.len() as u64, "run");
-            progress.line(&format!("resuming from {}: {done} already done", file.display()));
+            self.console.text(&format!("resuming from {}: {done} already done", file.display()));
         }
         Ok(kept.ended.into_iter().map(|run| (run.scenario, run.seed)).collect())
     }
 
     fn announcement(&self, schedule: &Schedule<'_>, runs: u64) -> String {
-        let hours = self.flags.hours.map(|hours| format!(" or {hours} h"));
-        let time = hours.or(self.flags.max_seconds.map(|seconds| format!(" or {seconds} s")));
-        let length = if self.flags.is_default_length {
-            let first = schedule.seeds.span().start;
-            format!("from {first} for a minute, at least {DEFAULT_LEAST_SEEDS}")
-        } else {
-            format!("{}, {}", schedule.seeds, count(runs, "run"))
+        let flags = self.flags;
+        let time = flags
+            .hours
+            .map(|hours| format!("{hours} h"))
+            .or(flags.max_seconds.map(|seconds| format!("{seconds} s")));
+        let (seeds, first, runs) =
+            (&schedule.seeds, schedule.seeds.span().start, count(runs, "run"));
+        let length = match (&flags.seeds, time) {
+            (None, None) => format!("from {first} for a minute, at least {DEFAULT_LEAST_SEEDS}"),
+            (None, Some(time)) => format!("from {first} for {time}"),
+            (Some(_), None) => format!("{seeds}, {runs}"),
+            (Some(_), Some(time)) => format!("{seeds}, {runs} or {time}"),
         };
-        format!(
-            "sim=on {}, seeds {length}{}, {} at a time",
-            count(self.inputs.len() as u64, "scenario"),
-            time.unwrap_or_default(),
-            self.flags.jobs(),
-        )
+        format!("sweeping {}: seeds {length}, {} at a time", self.name(), flags.jobs.get())
+    }
+
+    fn name(&self) -> String {
+        match &self.inputs[..] {
+            [only] => only.name.clone(),
+            all => count(all.len() as u64, "scenario"),
+        }
     }
 
     /// Executes runs until all are done, a limit is reached, or writing the checkpoint fails.
@@ -209,71 +190,56 @@ impl Driver<'_> {
         subject: &dyn Subject,
         runs: impl Iterator<Item = (usize, u64)> + Send,
         books: &mut Books<'_>,
-        progress: &dyn Progress,
     ) -> Result<(), String> {
         let (flags, inputs) = (self.flags, &self.inputs);
-        let mut limits = Limits::start(flags.time_limit())
-            .with_interrupt(self.interrupt.clone())
-            .with_max_failures(flags.max_failures);
-        if flags.is_default_length {
+        let mut limits = Limits::start(flags.time_limit()).with_max_failures(flags.failure_limit());
+        if flags.is_default_length() {
             let least_runs = DEFAULT_LEAST_SEEDS.saturating_sub(books.tally.done);
             limits = limits.with_usual_time(DEFAULT_TIME, least_runs);
         }
         limits.add_failures(books.tally.failed());
-        let queue = ShrinkQueue::new(flags.jobs());
-        let all = books.tally.left();
-        let work = |work| match work {
-            Work::Run(input, seed) => {
-                let is_repeated = flags.same.has(&inputs[input].name, seed);
-                Done::Run(Box::new(subject.run(input, seed, is_repeated)))
-            }
-            Work::Shrink(example) => queue.shrink(example, subject),
+        let progress =
+            Progress::new(self.console, &limits, flags.seeds.as_ref().map(|_| books.tally.left()));
+        let work = |(input, seed): (usize, u64)| {
+            let run = subject.run(input, seed, flags.repeated().has(&inputs[input].name, seed));
+            // An interrupt ends the runs in progress, and that is no error of theirs.
+            let is_cut = |run: &RunRecord| {
+                matches!(run.judged, Outcome::Error(_)) || flags.crash_points.is_some()
+            };
+            Some(run).filter(|run| !(interrupt::is_set() && is_cut(run)))
         };
-        let record = |done| {
-            match done {
-                Done::Shrunk(Example { kind, report, .. }, outcome) => {
-                    progress.line(&outcome.line(&kind));
-                    queue.over();
-                    books.shrunk(kind, &report, outcome)?;
-                }
-                Done::Run(mut run) => {
-                    let failed_before = books.tally.failed();
-                    books.record(&mut run, subject, |example| {
-                        example.failure_line().inspect(|line| progress.line(line));
-                        if self.shrinking == Shrinking::Meanwhile {
-                            queue.add(example);
-                        }
-                    })?;
-                    limits.add_failures(books.tally.failed() - failed_before);
-                    progress.status(all - books.tally.left(), all, &books.tally.brief());
-                }
-            }
+        let record = |run: Option<RunRecord>| {
+            let Some(mut run) = run else { return Ok(false) };
+            let failed_before = books.tally.failed();
+            books.record(&mut run, subject, |example| progress.line(&example.view().brief()))?;
+            limits.add_failures(books.tally.failed() - failed_before);
+            progress.advance(books.tally.brief());
             Ok::<_, String>(false)
         };
-        let on_limit = &|| progress.line("stopping: waiting for the runs in progress to finish");
-        let order = if self.is_ordered { Order::Input } else { Order::Completion { on_limit } };
-        let jobs = if self.is_one_seed_at_a_time { 1 } else { flags.jobs() };
-        let limit = Sweep { jobs, order, limits: &limits }.run(queue.between(runs), work, record);
-        progress.status(0, 0, "");
-        let Some(limit) = limit? else { return Ok(()) };
+        let order = if self.is_ordered { Order::Input } else { Order::Completion };
+        let jobs = if flags.crash_points.is_some() { 1 } else { flags.jobs.get() };
+        let limit =
+            progress.during(|| Sweep { jobs, order, limits: &limits }.run(runs, work, record));
+        let limit = limit?.or(interrupt::is_set().then_some(crate::Limit::Interrupt));
+        let Some(limit) = limit.filter(|_| books.tally.left() > 0) else { return Ok(()) };
         let stopped = Stopped::by(limit, flags, &limits);
         books.tally.stop(stopped);
         books.checkpoint.as_mut().map_or(Ok(()), |writer| writer.stop(stopped))
     }
 
     /// Shrinks the remaining examples, until interrupted. A shrink can split a group, which then has another example.
-    fn shrink_rest(
-        &self,
-        subject: &dyn Subject,
-        books: &mut Books<'_>,
-        progress: &dyn Progress,
-    ) -> Result<(), String> {
-        while !self.interrupt.is_set()
-            && let Some((kind, report)) = books.tally.failures.next_to_shrink(self.shrinking)
+    fn shrink_rest(&self, subject: &dyn Subject, books: &mut Books<'_>) -> Result<(), String> {
+        while !interrupt::is_set()
+            && !self.flags.shrink_time().is_zero()
+            && let Some((kind, report)) = books.tally.failures.next_to_shrink()
         {
-            progress.line(&format!("shrinking {report}"));
-            let outcome = shrink_queue::shrink(subject, &report, &kind, self.flags.jobs());
-            progress.line(&outcome.line(&kind));
+            self.console.text(&format!(
+                "shrinking {report}, for at most {} s",
+                self.flags.shrink_time().as_secs()
+            ));
+            let outcome = subject
+                .shrink(Path::new(&report))
+                .map_or_else(ShrinkOutcome::None, |it| ShrinkOutcome::Run(Box::new(it)));
             books.shrunk(kind, &report, outcome)?;
         }
         Ok(())
@@ -313,7 +279,7 @@ impl Books<'_> {
         &mut self,
         kind: failures::BucketKey,
         report: &str,
-        outcome: failures::ShrinkOutcome,
+        outcome: ShrinkOutcome,
     ) -> Result<(), String> {
         let written = self.checkpoint.as_mut().map(|writer| writer.keep_shrink(report, &outcome));
         self.tally.failures.shrunk(kind, outcome);

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use mettle_checker::display::xml;
 use mettle_output::OutputKind;
+use mettle_page::verdict::VerdictView;
 use mettle_reports::sweep::{self, page};
 use mettle_reports::verdict::Status;
 use serde::Serialize;
@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::failures::{self, Group};
 use super::tally::Tally;
 use super::{EXIT_ERROR, Objection, Remarks, Review, Summary};
+use crate::console::{Console, warn};
 use crate::flags::OutputFlags;
 use crate::nightly::{self, Night, Totals};
 use crate::{Shard, relative_path};
@@ -21,12 +22,10 @@ pub struct Output<'a> {
     pub flags: &'a OutputFlags,
     /// The directory of the reports and the page.
     pub directory: &'a Path,
-    /// The command's name, such as `cargo sim sweep`.
-    pub name: &'a str,
+    /// The program as the user typed it, such as `mettle`.
+    pub tool: &'a str,
     /// The whole command line.
     pub command: String,
-    /// Returns the command that shrinks a report further.
-    pub shrink_command: fn(&Path) -> String,
 }
 
 /// The result of a sweep. It serializes as the output of `--json`.
@@ -39,15 +38,12 @@ pub struct Finished {
     pub groups: Vec<sweep::Group>,
     /// The path of the page, unless it could not be written.
     pub page: Option<String>,
-    /// The summary as text.
+    /// The summary as a reader sees it.
     #[serde(skip)]
-    pub text: String,
-    /// A few lines about each of the groups.
+    pub view: VerdictView,
+    /// The verdict of an example of each of the groups.
     #[serde(skip)]
-    pub entries: Vec<String>,
-    /// The last lines: where the pages are, and which failures are new.
-    #[serde(skip)]
-    pub footer: Vec<String>,
+    pub examples: Vec<VerdictView>,
     /// The files that could not be written. They make the exit code [`EXIT_ERROR`].
     #[serde(skip)]
     pub errors: Vec<String>,
@@ -57,10 +53,28 @@ pub struct Finished {
 }
 
 impl Finished {
-    /// Returns all that a terminal shows.
-    pub fn lines(&self) -> impl Iterator<Item = &str> {
-        let body = std::iter::once(&self.text).chain(&self.entries).map(String::as_str);
-        body.chain([""]).chain(self.footer.iter().map(String::as_str))
+    /// Prints the summary and the most severe failure. `own` has further fields of `--json`. Returns the exit code.
+    pub fn print(&self, console: Console, own: &impl Serialize) -> u8 {
+        let example = self.examples.iter().min_by_key(|it| it.status);
+        console.text("");
+        console.verdict(&self.view);
+        if let Some(example) = example {
+            console.text("");
+            console.verdict(example);
+        }
+        self.errors.iter().for_each(|error| warn(&format!("error: {error}")));
+        let mut object =
+            VerdictView { next: example.and_then(|it| it.next.clone()), ..self.view.clone() }
+                .json(self);
+        object["examples"] = serde_json::json!(self.examples);
+        for (name, value) in serde_json::json!(own).as_object().into_iter().flatten() {
+            object[name] = value.clone();
+        }
+        if let Some(Err(error)) = self.errors.is_empty().then(|| console.object(&object)) {
+            warn(&format!("error: cannot print the result: {}", error.0));
+            return EXIT_ERROR;
+        }
+        self.exit_code
     }
 }
 
@@ -95,14 +109,20 @@ impl Output<'_> {
         let summary = tally.summary();
         let remarks = review.remarks(&summary);
         let shortfall = shortfall(tally, &summary, &remarks);
+        let exit_code = exit_code(&summary, &remarks, shortfall.is_some());
+        let statuses = [Status::Pass, Status::Broken, Status::NoConvergence];
+        let status =
+            statuses.into_iter().find(|it| it.exit_code() == exit_code).unwrap_or(Status::Unknown);
+        let mut view = summary.view(status, &remarks);
+        view.verdict = if exit_code == EXIT_ERROR { "error" } else { view.verdict };
+        view.rows.extend(notices.into_iter().map(|notice| ("note", notice)));
         let mut finished = Finished {
             groups: failures::by_cause(&summary.buckets),
             page: None,
-            text: [vec![summary.text(&remarks)], notices].concat().join("\n"),
-            entries: failures::entries(&summary.buckets, self.shrink_command),
-            footer: Vec::new(),
+            view,
+            examples: failures::views(&summary.buckets, self.tool),
             errors: tally.error.iter().cloned().collect(),
-            exit_code: exit_code(&summary, &remarks, shortfall.is_some()),
+            exit_code,
             summary,
         };
         let path = self.page_path(shard);
@@ -110,14 +130,31 @@ impl Output<'_> {
         // The page only repeats the summary, so the verdict stands without it.
         match mettle_output::write_with_parents(&path, OutputKind::Page, html) {
             Ok(()) => finished.page = Some(path.display().to_string()),
-            Err(error) => finished.footer.push(format!("warning: {error}")),
+            Err(error) => finished.view.rows.push(("warning", error.to_string())),
         }
-        finished.footer.extend(finished.page.iter().map(|page| format!("page {page}")));
+        finished.view.rows.extend(finished.groups.iter().zip(&finished.examples).map(
+            |(group, example)| {
+                let title = example
+                    .cause
+                    .as_ref()
+                    .and_then(|_| example.headline())
+                    .unwrap_or_else(|| group.title.clone());
+                (
+                    "failed",
+                    format!(
+                        "{}, first with seed {}: {title}",
+                        crate::count(group.count, "run"),
+                        group.messages[0].first_seed
+                    ),
+                )
+            },
+        ));
+        finished.view.rows.extend(finished.page.iter().map(|page| ("page", page.clone())));
         finished.errors.extend(self.write_junit(tally, shortfall.as_deref()).err());
         if let Some(directory) = &self.flags.nightly {
             let mut night = self.night(tally, &finished, directory);
             match nightly::publish(directory, &mut night, shortfall.as_slice(), &remarks.sections) {
-                Ok(()) => finished.footer.extend(night.lines(directory)),
+                Ok(()) => finished.view.rows.extend(night.rows(directory)),
                 Err(error) => finished.errors.push(error),
             }
         }
@@ -137,29 +174,28 @@ impl Output<'_> {
 
     fn write_junit(&self, tally: &Tally, shortfall: Option<&str>) -> Result<(), String> {
         let (Some(path), Some(junit)) = (&self.flags.junit, &tally.junit) else { return Ok(()) };
-        mettle_output::write(path, OutputKind::Junit, junit.print(self.name, shortfall))
+        mettle_output::write(path, OutputKind::Junit, junit.print("mettle sweep", shortfall))
             .map_err(|error| error.to_string())
     }
 
     fn render(&self, finished: &Finished, problems: &[String], own_sections: &str) -> String {
-        let Finished { summary, text, exit_code, .. } = finished;
-        let verdict = match exit_code {
-            0 => "pass",
-            1 => "broken",
-            2 => "no convergence",
-            3 => "unknown",
-            _ => "error",
-        };
-        let groups = sweep::groups(&linked(summary, self.directory));
-        let sections = format!(
-            "{}{}{own_sections}<section><h2>Summary</h2><pre><code>{}</code></pre></section>\n",
-            page::group_section("Failures", groups.into_iter().map(|group| (group, String::new()))),
+        let Finished { summary, view, .. } = finished;
+        let groups = sweep::groups(&linked(summary, self.directory)).into_iter();
+        let sections = [
+            page::rows_section("What was tested", &view.rows),
+            page::group_section("Failures", groups.map(|group| (group, String::new()))),
             page::known_section(&summary.known),
-            xml(text)
-        );
-        let runs = format!("Sweep of {}", text.lines().next().unwrap_or_default());
-        let title = summary.servers.iter().fold(runs, |title, server| title + " · " + server);
-        page::document(verdict, &title, &self.command, problems, &sections)
+            own_sections.to_owned(),
+            page::rows_section("Details", &view.more_rows),
+        ];
+        let title = format!("Sweep of {}", view.subject);
+        page::document(
+            &view.verdict.replace('_', " "),
+            &title,
+            &self.command,
+            problems,
+            &sections.concat(),
+        )
     }
 
     fn night(&self, tally: &Tally, finished: &Finished, directory: &Path) -> Night {

@@ -44,7 +44,8 @@ impl Stopped {
 impl fmt::Display for Stopped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Stopped::Asked => f.write_str("by Ctrl-C or SIGTERM"),
+            Stopped::Asked => f.write_str("by Ctrl-C or SIGTERM, or a closed pipe"),
+            Stopped::MaxFailures(1) => f.write_str("at the first failure (--keep-going goes on)"),
             Stopped::MaxFailures(most) => write!(f, "by --max-failures {most}"),
             Stopped::Hours(hours) => write!(f, "by --hours {hours}"),
             Stopped::MaxSeconds(seconds) => write!(f, "by --max-seconds {seconds}"),

@@ -6,8 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_checker::build::Build;
+use mettle_page::verdict::{Row, VerdictView};
 use mettle_reports::sweep::{Coverage, KnownRuns};
-use mettle_reports::verdict::FaultCount;
+use mettle_reports::verdict::{Claim, FaultCount, LEADER_CHANGES, Status};
 use serde::Serialize;
 
 use super::failures::{FailedRun, Group, unreported};
@@ -31,6 +32,9 @@ pub struct Summary {
     pub(super) unrun: Option<String>,
     /// The seeds that were run, in the syntax of `--seeds`.
     pub seeds: String,
+    /// Whether only the time limits the sweep, so that its runs have no fixed number.
+    #[serde(skip)]
+    pub(super) is_open_ended: bool,
     /// The reason why the sweep stopped early, if it did.
     pub(super) stopped: Option<Stopped>,
     /// Number of runs that were repeated for `--same` with an identical result.
@@ -41,6 +45,11 @@ pub struct Summary {
     pub(super) sim_seconds: f64,
     pub(super) runs_per_core_hour: f64,
     pub(super) sim_seconds_per_cpu_second: f64,
+    /// What the runs that passed have established.
+    pub(super) claims: Vec<Claim>,
+    /// The runs that passed without having reached their crash point.
+    #[serde(skip)]
+    pub missed_crashes: u64,
     /// The successful operations.
     pub ok_operations: u64,
     /// Those of them that were checked for linearizability.
@@ -84,8 +93,10 @@ pub struct Usage {
 pub struct Remarks {
     /// Reasons why the sweep does not pass even if all its runs did.
     pub objections: Vec<Objection>,
-    /// Lines of the summary.
-    pub lines: Vec<String>,
+    /// Rows of the summary.
+    pub rows: Vec<Row>,
+    /// Rows that only the page has.
+    pub more_rows: Vec<Row>,
     /// Sections of the page, in HTML.
     pub sections: String,
 }
@@ -99,54 +110,114 @@ pub enum Objection {
     Unknown(String),
 }
 
+/// A sweep with more kinds of fault than this only counts them. Its page has each.
+const KINDS_SHOWN: usize = 12;
+
 impl Summary {
-    /// Formats the summary as text, without the failure groups.
-    pub(super) fn text(&self, remarks: &Remarks) -> String {
-        let mut lines = vec![format!(
-            "{}: {} pass, {} broken, {} no convergence, {} unknown, {} error",
-            count(self.runs, "run"),
-            self.pass,
-            self.broken,
-            self.no_convergence,
-            self.unknown,
-            self.error,
-        )];
-        let build = self.build.as_ref().filter(|build| build.commit.is_some());
-        let build = build.map(|build| format!(", build {build}"));
-        lines.push(format!("  seeds {}{}", self.seeds, build.unwrap_or_default()));
-        lines.extend(self.servers.iter().map(|server| format!("  server {server}")));
-        lines.extend(self.stopped.map(|stopped| format!("  stopped {stopped}")));
-        if self.runs == 0 {
-            lines.push("unknown: the sweep made no runs".to_owned());
-        }
-        lines.extend(self.unrun.iter().map(|unrun| format!("unknown: {unrun}")));
-        if self.left > 0 {
-            lines.push(format!("  not started: {}", count(self.left, "run")));
-        }
+    /// Returns the summary as a reader sees it, without the failures.
+    pub(super) fn view(&self, status: Status, remarks: &Remarks) -> VerdictView {
+        let runs = count(self.runs, "run");
+        let result = match self.runs - self.pass {
+            0 => format!("{runs} passed"),
+            failed => format!("{failed} of {runs} did not pass"),
+        };
+        let name = match self.scenarios.keys().collect::<Vec<_>>()[..] {
+            [only] => only.clone(),
+            ref all => count(all.len() as u64, "scenario"),
+        };
+        let mut view =
+            VerdictView::new(status, format!("{name}: {result}  (seeds {})", self.seeds));
+        let outcomes = [
+            (self.pass, "pass"),
+            (self.broken, "broken"),
+            (self.no_convergence, "no convergence"),
+            (self.unknown, "unknown"),
+            (self.error, "error"),
+        ];
+        let outcomes =
+            outcomes.iter().filter(|it| it.0 > 0).map(|(runs, word)| format!("{runs} {word}"));
+        let left = if self.left > 0 && !self.is_open_ended {
+            format!("; {} not started", count(self.left, "run"))
+        } else {
+            String::new()
+        };
+        let exception = if self.known.runs() > 0 { ", apart from the known failures" } else { "" };
+        let rows = [
+            ("runs", (self.pass < self.runs).then(|| outcomes.collect::<Vec<_>>().join(", "))),
+            ("stopped", self.stopped.map(|stopped| format!("{stopped}{left}"))),
+            (
+                "unknown",
+                (self.runs == 0)
+                    .then(|| "the sweep made no runs".to_owned())
+                    .or(self.unrun.clone()),
+            ),
+            (
+                "safety",
+                (!self.claims.is_empty()).then(|| {
+                    format!("in the runs that passed, {}{exception}", Claim::sentence(&self.claims))
+                }),
+            ),
+            ("faults", Some(self.faults_text())),
+            (
+                "repeated",
+                (self.repeated > 0)
+                    .then(|| format!("{}, with an identical result", count(self.repeated, "run"))),
+            ),
+        ];
+        view.rows.extend(remarks.objections.iter().map(|objection| match objection {
+            Objection::Error(reason) => ("error", reason.clone()),
+            Objection::Unknown(reason) => ("unknown", reason.clone()),
+        }));
+        view.rows.extend(self.servers.iter().map(|server| ("server", server.clone())));
+        view.rows.extend(rows.into_iter().filter_map(|(label, text)| Some((label, text?))));
+        view.rows.extend(
+            remarks.rows.iter().cloned().chain(self.coverage.rows()).chain(self.known.rows()),
+        );
+        view.rows.extend(self.known_exposure.lines().into_iter().map(|line| ("known", line)));
+        view.rows.extend(unreported(&self.buckets).map(|line| ("note", line)));
+
+        view.more_rows = self.more_rows(remarks);
+        view
+    }
+
+    /// Returns the rows that only the page and the JSON object have.
+    fn more_rows(&self, remarks: &Remarks) -> Vec<Row> {
         let idle = self.scenarios.iter().filter(|(_, usage)| usage.runs == 0);
         let idle: Vec<&str> = idle.map(|(name, _)| name.as_str()).collect();
-        if !idle.is_empty() {
-            lines.push(format!("  parts of the portfolio without a run: {}", idle.join(", ")));
+        let mut rows = Vec::from_iter((!idle.is_empty()).then(|| ("no run", idle.join(", "))));
+        rows.extend(remarks.more_rows.iter().cloned());
+        let Summary {
+            runs_per_core_hour: hourly, sim_seconds_per_cpu_second: pace, peak_mb, ..
+        } = self;
+        rows.push(("speed", format!("{hourly:.0} runs per core-hour, {pace:.1} simulated seconds per CPU-second, peak {peak_mb:.0} MB")));
+        rows.extend(
+            self.build.iter().filter(|it| it.commit.is_some()).map(|it| ("build", it.to_string())),
+        );
+        rows
+    }
+
+    fn faults_text(&self) -> String {
+        let changes = self.seen.get(LEADER_CHANGES).filter(|changes| **changes > 0);
+        let changes = changes
+            .map(|changes| format!("; {} of leader", count(*changes, "change")))
+            .unwrap_or_default();
+        if self.faults.len() <= KINDS_SHOWN {
+            return mettle_reports::view::faults(&self.faults) + &changes;
         }
-        if self.repeated > 0 {
-            let runs = count(self.repeated, "run");
-            lines.push(format!("  repeated with an identical result: {runs}"));
-        }
-        let known = self.known.lines().into_iter().chain(self.known_exposure.lines());
-        let totals = known.chain(self.coverage.faults_line()).chain(remarks.lines.iter().cloned());
-        lines.extend(totals.map(|line| format!("  {line}")));
-        lines.extend(remarks.objections.iter().map(|objection| match objection {
-            Objection::Error(reason) => format!("harness error: {reason}"),
-            Objection::Unknown(reason) => format!("unknown: {reason}"),
-        }));
-        lines.push(format!(
-            "  {} ok; {:.0} runs per core-hour, {:.1} simulated seconds per CPU-second, peak {:.0} MB",
-            count(self.ok_operations, "operation"),
-            self.runs_per_core_hour,
-            self.sim_seconds_per_cpu_second,
-            self.peak_mb,
-        ));
-        lines.extend(unreported(&self.buckets).map(|line| format!("  {line}")));
-        lines.join("\n")
+        let (fired, idle): (Vec<_>, Vec<_>) =
+            self.faults.iter().cloned().partition(|it| it.fired > 0);
+        let sum = |part: fn(&FaultCount) -> u64| fired.iter().map(part).sum::<u64>();
+        let idle: Vec<&str> = idle.iter().map(|it| &*it.name).collect();
+        let idle = if idle.is_empty() {
+            String::new()
+        } else {
+            format!("; never fired: {}", idle.join(", "))
+        };
+        let kinds = count(fired.len() as u64, "kind");
+        format!(
+            "{} of {kinds} ({} with effect){changes}{idle}",
+            sum(|it| it.fired),
+            sum(|it| it.effect)
+        )
     }
 }

@@ -59,6 +59,11 @@ impl Tally {
         tally
     }
 
+    pub(super) fn open_ended(mut self, is_open_ended: bool) -> Tally {
+        self.sums.is_open_ended = is_open_ended;
+        self
+    }
+
     /// Records why the sweep stopped. Runs that the time limit cut off do not count as missing.
     pub(super) fn stop(&mut self, stopped: Stopped) {
         if stopped.is_in_time() {
@@ -84,6 +89,7 @@ impl Tally {
         let sums = &mut self.sums;
         sums.runs += 1;
         sums.repeated += u64::from(run.repeated);
+        sums.missed_crashes += u64::from(run.has_missed_crash);
         sums.cpu_seconds += run.cpu_seconds;
         sums.peak_mb = sums.peak_mb.max(run.peak_mb);
         let scenario = sums.scenarios.entry(run.scenario.clone()).or_default();
@@ -110,6 +116,16 @@ impl Tally {
             Status::NoConvergence => &mut sums.no_convergence,
             Status::Unknown => &mut sums.unknown,
         } += 1;
+        for claim in verdict.claims.iter().filter(|_| verdict.verdict == Status::Pass) {
+            match sums
+                .claims
+                .iter_mut()
+                .find(|it| (&it.noun, &it.property) == (&claim.noun, &claim.property))
+            {
+                Some(sum) => sum.count += claim.count,
+                None => sums.claims.push(claim.clone()),
+            }
+        }
         sums.coverage.add(verdict);
         sums.known_exposure.add(verdict);
         sums.ok_operations += verdict.operations.ok;
@@ -139,11 +155,12 @@ impl Tally {
 
     /// Returns a hint on how to resume, if the sweep was stopped.
     pub(super) fn hint(&self, is_kept: bool) -> Option<&'static str> {
-        Some(match (self.sums.stopped?, is_kept) {
-            (Stopped::MaxFailures(_), true) => "rerun with a higher --max-failures to resume",
-            (_, true) => "rerun the command to resume",
-            (_, false) => "use --checkpoint FILE to make a sweep resumable",
-        })
+        match (self.sums.stopped?, is_kept) {
+            (Stopped::MaxFailures(_), true) => Some("rerun with --keep-going to resume"),
+            (_, true) => Some("rerun the command to resume"),
+            (Stopped::Asked, false) => Some("use --checkpoint FILE to make a sweep resumable"),
+            (_, false) => None,
+        }
     }
 
     /// Names the scenarios that the time limit left without a run.
@@ -157,7 +174,12 @@ impl Tally {
 
     /// Returns why the sweep did not make the runs that it was asked for, if it did not.
     pub(super) fn incompleteness(&self) -> Option<String> {
-        if self.left() > 0 {
+        if self.left() > 0 && self.sums.is_open_ended {
+            Some(format!(
+                "the sweep was stopped after {}, before its time was up",
+                count(self.done, "run")
+            ))
+        } else if self.left() > 0 {
             Some(format!(
                 "the sweep was stopped after {} of {}",
                 self.done,

@@ -8,9 +8,11 @@ use crate::{Circumstances, Outcome, PlanSize, Shard};
 
 /// Returns a run with this verdict, or with a harness error.
 pub(super) fn run(seed: u64, word: &str) -> RunRecord {
+    let finding = json!({ "verdict": word, "checker": "kv", "reason": "it broke", "records": [] });
+    let findings = if word == "pass" { vec![] } else { vec![finding] };
     let verdict = json!({
         "version": 1, "scenario": "x", "seed": seed, "plants": [], "verdict": word,
-        "checker": "kv", "reason": "it broke", "findings": [], "sim_seconds": 10.0,
+        "checker": "kv", "reason": "it broke", "findings": findings, "sim_seconds": 10.0,
         "operations": {"ok": 100, "fail": 2, "unknown": 1}, "faults": [], "probes": {}, "leaders": 0,
         "trace_hash": "", "plan_hash": "",
     });
@@ -36,9 +38,10 @@ impl Subject for Given<'_> {
         run.report = Some(format!("no-such-report-{}", run.seed));
     }
 
-    fn shrink(&self, report: &Path, _: &str, _: usize) -> Result<Shrunk, String> {
+    fn shrink(&self, report: &Path) -> Result<Shrunk, String> {
         Ok(Shrunk {
             complete: true,
+            sizes: String::new(),
             left: PlanSize::default(),
             report: format!("{}/small", report.display()),
             repro: "again".to_owned(),
@@ -59,10 +62,6 @@ impl Review for Quiet {
     }
 }
 
-impl Progress for Quiet {
-    fn line(&self, _: &str) {}
-}
-
 struct Scratch(tempfile::TempDir);
 
 impl Scratch {
@@ -72,28 +71,24 @@ impl Scratch {
 
     fn output<'a>(&'a self, flags: &'a OutputFlags) -> Output<'a> {
         let command = "sweep".to_owned();
-        Output {
-            flags,
-            directory: self.0.path(),
-            name: "mettle sweep",
-            command,
-            shrink_command: |_| String::new(),
-        }
+        Output { flags, directory: self.0.path(), tool: "mettle", command }
     }
 
     fn sweep(&self, verdicts: &[&str], flags: &SweepFlags) -> Finished {
-        let flags = &SweepFlags { seeds: Some((0..verdicts.len() as u64).into()), ..flags.clone() };
+        let flags = &SweepFlags {
+            seeds: Some((0..verdicts.len() as u64).into()),
+            keep_going: true,
+            ..flags.clone()
+        };
         let driver = Driver {
             flags,
             inputs: vec![Input { name: "x".to_owned(), weight: None }],
             first_seed: None,
             is_ordered: true,
-            is_one_seed_at_a_time: false,
-            shrinking: Shrinking::Afterwards,
-            interrupt: Interrupt::default(),
+            console: Console::silent(),
             output: self.output(&flags.output),
         };
-        driver.run(&Given(verdicts), &mut Quiet, &Quiet).unwrap()
+        driver.run(&Given(verdicts), &mut Quiet).unwrap()
     }
 
     fn read(&self, name: &str) -> String {
@@ -115,7 +110,7 @@ fn a_sweep_without_runs_is_unknown() {
     let flags = SweepFlags { max_seconds: Some(0), ..SweepFlags::default() };
     let finished = Scratch::new().sweep(&["pass"], &flags);
     assert_eq!(finished.exit_code, 3);
-    assert!(finished.text.contains("unknown: the sweep made no runs"), "{}", finished.text);
+    assert!(finished.view.to_string().contains("the sweep made no runs"), "{}", finished.view);
 }
 
 #[test]
@@ -130,10 +125,11 @@ fn a_time_limit_ends_a_sweep_unless_it_leaves_out_a_scenario() {
         tally.done += 1;
         tally.stop(Stopped::Hours(0.5));
         let flags = OutputFlags::default();
-        let Finished { exit_code, text, .. } =
+        let Finished { exit_code, view, .. } =
             scratch.output(&flags).finish(&tally, &Quiet, Vec::new(), Shard::WHOLE);
+        let text = view.to_string();
         assert_eq!(exit_code, code, "{text}");
-        assert!(text.contains("\n  seeds 5..8\n") && text.contains("stopped by --hours 0.5"));
+        assert!(text.contains("(seeds 5..8)\n") && text.contains("by --hours 0.5"));
         assert_eq!(text.contains("before any run of 1 scenario, such as y"), code == 3);
     }
 }
@@ -172,18 +168,18 @@ fn merged_shards_are_one_night_and_the_next_has_seen_its_failure() {
     });
     let merged = |files| merge(files, &scratch.output(&output), &mut Quiet).unwrap();
     let partial = merged(&files[..1]);
-    assert!(partial.exit_code == 3 && partial.text.contains("shard 2/2 is missing"));
+    assert!(partial.exit_code == 3 && partial.view.to_string().contains("shard 2/2 is missing"));
     assert!(scratch.read("nights/index.html").contains("verdict unfinished"));
     assert_eq!(merged(&files).summary.runs, 4);
     let page = scratch.read("nights/index.html");
-    assert!(page.contains("1 new failure, and 0 seen before") && page.contains("over 1 night;"));
+    assert!(page.contains("1 new failure, and 0 seen before") && page.contains("over 1 night<"));
 
     // A night is known by the millisecond in which it began.
     let begun = crate::now_ms();
     while crate::now_ms() == begun {}
     let second = scratch.sweep(&verdicts, &SweepFlags { output, ..SweepFlags::default() });
 
-    assert!(second.footer.iter().any(|line| line.starts_with("seen before: 1 × kv")));
+    assert!(second.view.rows.iter().any(|(_, line)| line.starts_with("seen before: 1 × kv")));
     let page = scratch.read("nights/index.html");
     assert!(page.contains("0 new failures, and 1 seen before") && page.contains("over 2 nights"));
 }

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use mettle_checker::anomaly;
 use mettle_excuses::Release;
 use mettle_reports::verdict::{Finding, Status, Verdict};
 use mettle_scenarios::{checks, fault, file};
@@ -77,8 +76,8 @@ fn first_planned_ns(plan: &Value, kind: &str) -> Option<u64> {
 
 /// Returns the first line of a finding's message, with `*` for what varies between runs.
 pub(super) fn pattern(finding: &Finding) -> String {
-    let (name, detail) = anomaly::split(&finding.reason);
-    let mut pattern = name.map(|it| format!("{it}: ")).unwrap_or_default();
+    let detail = finding.detail();
+    let mut pattern = finding.reason[..finding.reason.len() - detail.len()].to_owned();
     let line = detail.lines().next().unwrap_or_default();
     // A description of an operation ends with its client, and has keys that look like words.
     let is_client = |it: &str| {

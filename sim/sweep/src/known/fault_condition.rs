@@ -1,7 +1,5 @@
 //! What a signature requires of one fault, so that the fault is the violation's cause and not a bystander.
 
-use std::collections::BTreeSet;
-
 use mettle_checker::history::Outcome;
 use mettle_reports::timeline::FaultSpan;
 use mettle_reports::verdict::Finding;
@@ -59,9 +57,9 @@ impl FaultCondition {
         let is_on_concerned_member = || {
             let struck = match affected {
                 Some(members) if self.effect => members.clone(),
-                _ => named_members(&span.target),
+                _ => named_members(&span.target).into_iter().collect(),
             };
-            !struck.is_disjoint(&concerned_members(run, finding))
+            finding.nodes.iter().any(|node| struck.contains(node))
         };
         self.kind.split('|').any(|tag| has_tag(span, run, tag))
             && (!self.effect || affected.is_some())
@@ -90,16 +88,8 @@ fn has_tag(span: &FaultSpan, run: Run<'_>, tag: &str) -> bool {
     })
 }
 
-/// Returns the members that a check blames, or else those in the violation's message and evidence.
-fn concerned_members(run: Run<'_>, finding: &Finding) -> BTreeSet<u32> {
-    (run.blamed)(finding).unwrap_or_else(|| {
-        let called = run.requests.cited(finding).map(|record| record.member as u32);
-        called.chain(named_members(&finding.reason)).collect()
-    })
-}
-
 /// Returns the numbers of the members that `text` names, as in `m2`.
-pub fn named_members(text: &str) -> BTreeSet<u32> {
+pub fn named_members(text: &str) -> Vec<u32> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric());
     words.filter_map(|word| word.strip_prefix('m')?.parse().ok()).collect()
 }

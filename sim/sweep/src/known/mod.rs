@@ -31,7 +31,7 @@ pub use exposure::Exposure;
 pub use fault_condition::named_members;
 use file::Entry;
 pub use file::{FILE, read};
-pub use signature::Extent;
+pub use signature::{Extent, fatal_clause};
 
 /// Precedes an entry's name in [`Verdict::seen`], for its number of findings.
 const COUNTER: &str = "known ";
@@ -74,8 +74,6 @@ pub struct Run<'a> {
     pub faults: &'a [FaultSpan],
     /// The id of each fault that had an effect, with the members that it affected.
     pub effects: &'a BTreeMap<u32, BTreeSet<u32>>,
-    /// Returns the members that a check blames for a finding, if its message and evidence do not show them.
-    pub blamed: &'a dyn Fn(&Finding) -> Option<BTreeSet<u32>>,
     /// The history.
     pub requests: Requests<'a>,
 }
@@ -212,22 +210,15 @@ impl Known {
             // The terminal shows only the first gaps.
             verdict.notes.insert(
                 0,
-                Finding {
-                    verdict: Status::Unknown,
-                    checker: NOT_CHECKED.to_owned(),
-                    reason: format!("{UNCHECKED}{}", names.join(", ")),
-                    at_ns: None,
-                    records: Vec::new(),
-                },
+                Finding::new(
+                    Status::Unknown,
+                    NOT_CHECKED,
+                    format!("{UNCHECKED}{}", names.join(", ")),
+                ),
             );
         }
         verdict.findings.sort_by_key(|it| it.verdict);
-        let first = verdict.findings.first();
-        verdict.verdict = first.map_or(Status::Pass, |it| it.verdict);
-        verdict.checker = first.map(|it| it.checker.clone());
-        verdict.check = first.map(|it| checks::id(&it.checker).to_owned());
-        verdict.reason = first.map(|it| it.reason.clone());
-        verdict.course.clear();
+        verdict.conclude();
     }
 }
 
@@ -253,6 +244,8 @@ pub(crate) fn counted(verdict: &Verdict) -> impl Iterator<Item = (&str, Option<&
 
 /// Adds a run, which `repro` repeats, to the counts of the entries that applied to it.
 pub fn tally(sums: &mut KnownRuns, verdict: &Verdict, repro: &str) {
-    let run = |it: &Finding| Failure::new("known", &it.bucket(), verdict.seed, &it.reason, repro);
+    let run = |it: &Finding| {
+        Failure::new("known", &mettle_reports::verdict::Bucket::of(it), verdict.seed, it, repro)
+    };
     counted(verdict).for_each(|(name, note)| sums.add(name, note.map(run)));
 }

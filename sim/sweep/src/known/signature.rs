@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use mettle_checker::anomaly;
 use mettle_checker::history::Record;
-use mettle_reports::fatal_message;
+
 use mettle_reports::timeline::FaultSpan;
 use mettle_reports::verdict::Finding;
 use mettle_scenarios::checks;
@@ -114,7 +114,7 @@ impl Signature {
             run.faults.iter().filter(lasts).any(|span| condition.holds(span, run, finding))
         };
         let is_met = self.check.split('|').any(|check| fits(check, checks::id(&finding.checker)))
-            && self.message.as_ref().is_none_or(|message| fits_reason(message, &finding.reason))
+            && self.message.as_ref().is_none_or(|message| fits_reason(message, finding))
             && self.members.is_none_or(|members| members == run.plan.members)
             && self.min_members <= run.plan.members
             && self.earlier_faults().all(has_fired)
@@ -145,10 +145,16 @@ pub enum Extent {
     Store { since_ns: u64 },
 }
 
-/// A pattern need not allow for the fatal message, which the findings of release 906a7ad3 did not have.
-fn fits_reason(pattern: &str, reason: &str) -> bool {
-    fits(pattern, reason)
-        || fatal_message::split(reason).is_some_and(|(_, rest)| fits(pattern, &rest))
+/// Returns the clause in which a finding's message quotes a fatal message that it does not otherwise show.
+pub fn fatal_clause(message: &str) -> String {
+    format!("; its fatal message: \"{message}\"")
+}
+
+/// A pattern need not allow for that clause, which the findings of release 906a7ad3 did not have.
+fn fits_reason(pattern: &str, finding: &Finding) -> bool {
+    let without = |message: &String| finding.reason.replace(&fatal_clause(message), "");
+    fits(pattern, &finding.reason)
+        || finding.fatal_message.as_ref().is_some_and(|it| fits(pattern, &without(it)))
 }
 
 fn has_all(wanted: &[String], tags: &BTreeSet<String>) -> bool {

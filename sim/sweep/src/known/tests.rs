@@ -16,8 +16,12 @@ fn list(signature: &str) -> Result<Known, String> {
 }
 
 fn finding(check: &str, reason: &str, at_ns: u64, record: u64) -> Finding {
-    let (checker, reason) = (check.to_owned(), reason.to_owned());
-    Finding { verdict: Status::Broken, checker, reason, at_ns: Some(at_ns), records: vec![record] }
+    Finding {
+        at_ns: Some(at_ns),
+        records: vec![record],
+        ..Finding::new(Status::Broken, check, reason.to_owned())
+    }
+    .with_stated_anomaly()
 }
 
 fn lost(at_ns: u64, record: u64) -> Finding {
@@ -57,7 +61,7 @@ fn reset() -> FaultSpan {
 fn run_of<'a>(plan: &'a Plan, faults: &'a [FaultSpan]) -> Run<'a> {
     static NO_EFFECTS: BTreeMap<u32, BTreeSet<u32>> = BTreeMap::new();
     let requests = Requests::default();
-    Run { server: &Server::Other, plan, faults, effects: &NO_EFFECTS, blamed: &|_| None, requests }
+    Run { server: &Server::Other, plan, faults, effects: &NO_EFFECTS, requests }
 }
 
 /// Matches in a run with a streamed and sorted range 0, a range 1 that is refused at 50, and a silent reset from 20 to 30.
@@ -115,9 +119,9 @@ fn a_fault_must_have_had_its_effect_on_the_member_in_time() {
     let faults = [reset()];
     let is_match = |affected: Option<u32>, blamed: u32, at_ns| {
         let effects = affected.map(|member| (7, BTreeSet::from([member]))).into_iter().collect();
-        let blamed = |_: &Finding| Some(BTreeSet::from([blamed]));
-        let run = Run { effects: &effects, blamed: &blamed, ..run_of(&plan, &faults) };
-        known.find(run, &lost(at_ns, 0), &[]).is_some()
+
+        let run = Run { effects: &effects, ..run_of(&plan, &faults) };
+        known.find(run, &lost(at_ns, 0).on([blamed]), &[]).is_some()
     };
     assert!(is_match(Some(1), 1, 1030));
     assert!(!is_match(None, 1, 1030), "no effect");
@@ -249,10 +253,10 @@ fn a_new_violation_beside_a_known_one_decides_the_verdict() {
 
     let mut sums = KnownRuns::default();
     tally(&mut sums, &settled(&[]), "");
-    assert!(sums.lines()[0].starts_with("warning: no run matched"));
+    assert!(sums.rows()[0].1.starts_with("warning: no run matched"));
     tally(&mut sums, &passed, "");
     tally(&mut sums, &red, "");
-    assert_eq!(sums.lines(), ["runs with a known failure: bug ×2"]);
+    assert_eq!(sums.rows(), [("known", "runs with a known failure: bug ×2".to_owned())]);
 }
 
 #[test]
@@ -338,14 +342,9 @@ fn the_list_of_release_906a7ad3_still_matches() {
 
 #[test]
 fn a_message_fits_with_or_without_the_fatal_message() {
-    let clause = mettle_reports::fatal_message::clause("no quorum; giving up");
-    let finding = Finding {
-        verdict: Status::Broken,
-        checker: "no_panic".to_owned(),
-        reason: format!("m1 panicked: the process aborted{clause}"),
-        at_ns: None,
-        records: Vec::new(),
-    };
+    let clause = fatal_clause("no quorum; giving up");
+    let reason = format!("m1 panicked: the process aborted{clause}");
+    let finding = Finding::new(Status::Broken, "no_panic", reason).quoting("no quorum; giving up");
     let fits = |message: &str| {
         matches(&format!("check = 'no_panic'\nmessage = '{message}'"), &Server::Other, &finding)
     };

@@ -89,10 +89,10 @@ impl Night {
         .collect()
     }
 
-    /// Returns the lines that a sweep prints about its record in `directory`.
-    pub(crate) fn lines(&self, directory: &Path) -> Vec<String> {
-        let page = format!("nightly page {}", directory.join(PAGE).display());
-        self.failures().into_iter().map(|(title, _)| title).chain([page]).collect()
+    /// Returns the rows that a sweep prints about its record in `directory`.
+    pub(crate) fn rows(&self, directory: &Path) -> Vec<mettle_page::verdict::Row> {
+        let failures = self.failures().into_iter().map(|(title, _)| ("tonight", title));
+        failures.chain([("page", directory.join(PAGE).display().to_string())]).collect()
     }
 }
 
@@ -188,12 +188,10 @@ fn render(night: &Night, recent: &[Night], problems: &[String], own_sections: &s
     let Night { verdict, date, sweep, .. } = night;
     let (new, seen) = sightings::groups(night);
     let subtitle = format!(
-        "{}, and {} seen before. {} in {:.0} CPU-minutes: {}.",
+        "{}, and {} seen before, in {}.",
         count(new.len(), "new failure"),
         seen.len(),
         count(sweep.runs as usize, "run"),
-        sweep.core_seconds / 60.0,
-        sweep.rates_text()
     );
     let commit = night.commit.as_ref().map(|commit| format!(" at commit {}", xml(commit)));
     let seeds =
@@ -219,6 +217,11 @@ fn render(night: &Night, recent: &[Night], problems: &[String], own_sections: &s
     ];
     let mut problems = [problems, &night.known_exposure.lines()].concat();
     problems.dedup();
+    let verdict = match &**verdict {
+        "green" => "pass",
+        "red" => "failed",
+        other => other,
+    };
     page::document(
         verdict,
         &format!("Nightly run {date}"),

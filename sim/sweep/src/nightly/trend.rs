@@ -1,72 +1,100 @@
-//! Charts the recent nights, so that a quiet night that checked less is visible.
+//! Lists and charts the recent nights, so that a quiet night that checked less is visible.
 
-use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use mettle_checker::display::{count, xml as escaped};
+use mettle_checker::display::{count, xml};
 
-use super::Night;
+use super::{Night, sightings};
 
-/// The number of nights in the charts.
+/// The number of nights in the trend.
 pub(super) const TREND_LENGTH: usize = 30;
 
 pub(super) fn trends(nights: &[Night]) -> String {
-    let mut charts = trend("runs", nights, |it| it.sweep.runs as f64);
-    for (at, (name, ..)) in Night::default().sweep.rates().into_iter().enumerate() {
-        charts += &trend(&format!("{name} in 1,000 runs"), nights, |it| it.sweep.rates()[at].2);
-    }
-    // Only the harness for etcd's API counts the checked operations.
-    if nights.iter().any(|night| night.sweep.checked_operations > 0) {
-        charts += &trend("% of operations checked", nights, |night| night.sweep.checked_percent());
-    }
-    charts += &trend("runs per core-hour", nights, |night| night.sweep.runs_per_core_hour());
-    for name in nights.iter().flat_map(|night| night.measures.keys()).collect::<BTreeSet<_>>() {
-        let measured = nights.iter().filter(|night| night.measures.contains_key(name));
-        let measured: Vec<Night> = measured.cloned().collect();
-        charts += &trend(&escaped(name), &measured, |night| night.measures[name]);
-    }
+    let charts = [
+        chart("runs", nights, |it| it.sweep.runs as f64),
+        chart("runs that did not pass", nights, |it| (it.sweep.failed + it.sweep.undecided) as f64),
+        chart("runs per core-hour", nights, |it| it.sweep.runs_per_core_hour()),
+        chart("excuses used per run", nights, |it| {
+            excuses(it) as f64 / it.sweep.runs.max(1) as f64
+        }),
+    ];
+    let columns = [
+        "date",
+        "result",
+        "commit",
+        "runs",
+        "new",
+        "seen before",
+        "known",
+        "no verdict",
+        "CPU-minutes",
+        "",
+    ];
+    let head = columns.map(|name| format!("<th>{name}</th>")).concat();
+    let rows: String = nights.iter().rev().map(row).collect();
+    // One bar shows no trend.
+    let charts = if nights.len() > 1 { charts.concat() } else { String::new() };
     format!(
-        "<section><h2>Trend <span class=\"quiet\">over {}; failed ones are red, unfinished ones amber</span></h2>\
-         <div class=\"trends\">{charts}</div>{}</section>\n",
+        "<section><h2>Trend <span class=\"quiet\">over {}</span></h2><div class=\"trends\">{charts}</div>\
+         <div class=\"nights\"><table><tr>{head}</tr>{rows}</table></div></section>\n",
         count(nights.len(), "night"),
-        excuses(nights)
     )
 }
 
-fn excuses(nights: &[Night]) -> String {
-    let names: BTreeSet<&str> =
-        nights.iter().flat_map(|it| it.coverage.excuses()).map(|it| it.0).collect();
-    let chart = |name: &&str| {
-        trend(&escaped(name), nights, |night| {
-            let uses = night.coverage.excuses().find(|it| it.0 == *name);
-            night.sweep.per_thousand(uses.map_or(0, |it| it.1))
-        })
-    };
-    if names.is_empty() {
-        return String::new();
-    }
-    let charts: String = names.iter().map(chart).collect();
-    format!("<h3>Uses of each excuse in 1,000 runs</h3><div class=\"trends\">{charts}</div>")
+fn excuses(night: &Night) -> u64 {
+    night.coverage.excuses().map(|(_, uses)| uses).sum()
 }
 
-/// Renders a bar chart with one bar per night, the latest on the right.
-fn trend(name: &str, nights: &[Night], value: impl Fn(&Night) -> f64) -> String {
-    let most = nights.iter().map(&value).fold(1.0, f64::max);
-    let last = nights.last().map_or(0.0, &value);
+fn row(night: &Night) -> String {
+    let (new, seen) = sightings::groups(night);
+    let (result, class) = match &*night.verdict {
+        "green" => ("pass", "good"),
+        "red" => ("failed", "bad"),
+        other => (other, "doubt"),
+    };
+    let Night { sweep, .. } = night;
+    let numbers = [
+        sweep.runs,
+        new.len() as u64,
+        seen.len() as u64,
+        night.known.runs(),
+        sweep.errors + sweep.undecided,
+    ];
+    let checked = (sweep.checked_operations > 0)
+        .then(|| ("% of operations checked".to_owned(), sweep.checked_percent()));
+    let measures = checked.into_iter().chain(night.measures.clone());
+    let measures: Vec<String> =
+        measures.map(|(name, value)| format!("{value:.0} {name}")).collect();
+    format!(
+        "<tr><td>{}</td><td class=\"{class}\">{}</td><td>{}</td>{}<td>{:.1}</td><td class=\"quiet\">{}</td></tr>",
+        xml(&night.date),
+        xml(result),
+        xml(night.commit.as_deref().unwrap_or_default()),
+        numbers.map(|number| format!("<td>{number}</td>")).concat(),
+        sweep.core_seconds / 60.0,
+        xml(&measures.join(", ")),
+    )
+}
+
+/// Renders a bar chart with one bar per night, from the first date to the last.
+fn chart(name: &str, nights: &[Night], value: impl Fn(&Night) -> f64) -> String {
+    let most = nights.iter().map(&value).fold(0.0, f64::max);
     let mut bars = String::new();
-    for (place, night) in (TREND_LENGTH.saturating_sub(nights.len())..).zip(nights) {
-        let (x, height) = (place * 8, (value(night) / most * 46.0).max(1.0));
-        let (y, verdict) = (48.0 - height, escaped(&night.verdict));
-        let tooltip = format!("{}: {:.0}", escaped(&night.date), value(night));
+    for (place, night) in nights.iter().enumerate() {
+        let height = (value(night) / most.max(f64::MIN_POSITIVE) * 46.0).max(1.0);
+        let (x, y, verdict, date) =
+            (place * 8, 48.0 - height, xml(&night.verdict), xml(&night.date));
         let _ = write!(
             bars,
-            "<rect class=\"{verdict}\" x=\"{x}\" y=\"{y:.1}\" width=\"6\" height=\"{height:.1}\">\
-             <title>{tooltip}</title></rect>"
+            "<rect class=\"{verdict}\" x=\"{x}\" y=\"{y:.1}\" width=\"7\" height=\"{height:.1}\"><title>{date}: {:.0}</title></rect>",
+            value(night)
         );
     }
-    let width = TREND_LENGTH * 8;
+    let [first, last] =
+        [nights.first(), nights.last()].map(|night| xml(night.map_or("", |it| &it.date)));
     format!(
-        "<div><b>{last:.0}</b> <span class=\"quiet\">{name}</span><svg viewBox=\"0 0 {width} 48\" \
-         preserveAspectRatio=\"none\" role=\"img\" aria-label=\"{name}\">{bars}</svg></div>"
+        "<div>{name} <span class=\"quiet\">(at most {most:.0})</span><svg viewBox=\"0 0 {} 48\" preserveAspectRatio=\"none\" \
+         role=\"img\" aria-label=\"{name}\">{bars}</svg><div class=\"axis\"><span>{first}</span><span>{last}</span></div></div>",
+        nights.len() * 8
     )
 }

@@ -9,11 +9,10 @@ use std::io;
 use std::path::PathBuf;
 
 use mettle_checker::build::Build;
-use mettle_scenarios::fault::FAMILIES;
+use mettle_scenarios::LoadError;
 use mettle_scenarios::invocation::{self, command as sim};
 use mettle_scenarios::plan::SAVED_BYTES_MAX;
 use mettle_scenarios::planted::Plant;
-use mettle_scenarios::{LoadError, nearest};
 
 /// The exit code for usage errors, invalid input and harness failures.
 pub const EXIT_HARNESS: u8 = 4;
@@ -22,16 +21,8 @@ pub const EXIT_HARNESS: u8 = 4;
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs, reason = "each variant's message explains its fields")]
 pub enum HarnessError {
-    /// `crashes` was given a scenario that has a crash point already.
-    #[error(
-        "the scenario has a `crash_point` fault of its own\n  remedy: remove it, or choose another seed"
-    )]
-    OwnCrashPoint,
     /// This build uses the real clock, network and disk.
-    #[error(
-        "sim=off: this binary was built without cfg(madsim), so it cannot simulate\n  {}",
-        cfg_remedy()
-    )]
+    #[error("this binary was built without cfg(madsim), so it cannot simulate\n  {}", cfg_remedy())]
     NotSimulated,
     /// A binary that the `real` command needs is not installed.
     #[error(
@@ -133,9 +124,6 @@ pub enum HarnessError {
          remedy: name m1 to m{members}"
     )]
     PlantedNowhere { plant: Plant, scenario: String, members: u32 },
-    /// A fault name is unknown.
-    #[error("unknown fault {word}{}", near.map_or_else(String::new, |near| format!("; did you mean {near}?")))]
-    UnknownFault { word: String, near: Option<&'static str> },
     /// The file for a new scenario could not be created.
     #[error("cannot create {}: {cause}\n  remedy: choose a scenario name that is not in use", .path.display())]
     NotBegun { path: PathBuf, cause: io::Error },
@@ -195,7 +183,7 @@ pub enum HarnessError {
     /// The report is for a system that this binary cannot run.
     #[error(
         "the report is for {system}, but this command only runs Mettle's simulated server\n  \
-         remedy: use the command shown in the report's index.html, or recheck its history with `mettle-check`"
+         remedy: use the command shown in the report's index.html, or recheck its history with `mettle check`"
     )]
     OtherSystem { system: String },
     /// A test's seed range is empty.
@@ -206,6 +194,9 @@ pub enum HarnessError {
     /// The cluster given with `--endpoints` cannot be used.
     #[error("{reason}\n  remedy: {remedy}")]
     Endpoints { reason: String, remedy: String },
+    /// The arguments do not fit together.
+    #[error("{0}")]
+    Usage(String),
     /// The plan of a report is not the one that its verdict was recorded with.
     #[error(
         "plan.json is not the plan that verdict.json was recorded with: plan hash was {was}, is {is}\n  \
@@ -242,9 +233,6 @@ pub enum HarnessError {
          remedy: end --seeds at {most}, or give another --seed-base"
     )]
     TooManyFresh { most: u64 },
-    /// The signal handlers could not be installed.
-    #[error("cannot install the signal handlers: {cause}")]
-    NoSignals { cause: io::Error },
     /// A sweep's checkpoint file could not be written.
     #[error(
         "cannot write the checkpoint file {}: {cause}\n  remedy: free disk space, or pass another file to --checkpoint",
@@ -338,13 +326,6 @@ pub enum HarnessError {
 }
 
 impl HarnessError {
-    /// Creates the error for an unknown fault name, and suggests the closest known name.
-    pub fn unknown_fault(word: &str) -> HarnessError {
-        let words = FAMILIES.iter().flat_map(|family| family.kinds.iter().map(|kind| kind.word));
-        let near = nearest(word, &words.collect::<Vec<_>>());
-        HarnessError::UnknownFault { word: word.to_owned(), near }
-    }
-
     /// Attaches the command that reproduces the run.
     #[must_use]
     pub fn of_run(self, repro: &str) -> HarnessError {
@@ -386,4 +367,10 @@ fn events(trace: &[String]) -> String {
 /// Joins `lines`, starting each on a new, indented line.
 fn indented(lines: &[String]) -> String {
     lines.iter().fold(String::new(), |text, line| text + "\n  " + line)
+}
+
+impl From<mettle_sweep::console::Unprinted> for HarnessError {
+    fn from(error: mettle_sweep::console::Unprinted) -> HarnessError {
+        HarnessError::ObjectUnwritten { cause: error.0 }
+    }
 }

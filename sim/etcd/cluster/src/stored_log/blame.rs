@@ -25,8 +25,7 @@ impl Blame {
     }
 
     pub(crate) fn members(&self, finding: &Finding) -> Option<BTreeSet<u32>> {
-        // A finding's message begins with the name of its anomaly.
-        let (_, reason) = finding.reason.split_once(": ")?;
+        let reason = finding.detail();
         self.table().get(reason).cloned()
     }
 }

@@ -36,7 +36,7 @@ capabilities! {
         /// It survives a torn sector. etcd assumes that a sector is written atomically, as devices promise.
         survives_torn_sectors: "torn sectors, unless `unrestricted`",
         /// It syncs every directory that it changes.
-        syncs_directories: "names that a power loss takes from unsynced directories, unless --strict-posix",
+        syncs_directories: "names that a power loss takes from unsynced directories, unless --file-system is posix or unordered",
         /// It takes calls through the JSON gateway and with gzip.
         has_gateway: "the JSON gateway and gzip",
         /// It applies all of the plan's settings, such as its limits, its retention and a short watch progress interval.

@@ -6,6 +6,8 @@
 
 mod counts;
 
+use mettle_sweep::known::named_members;
+use mettle_world::member::Member;
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
 
@@ -15,8 +17,10 @@ use mettle_checker::service::ServiceCheck;
 use mettle_checker::{CHECKERS, LINEARIZABILITY, Report, Verdict as Ruling};
 use mettle_observe::rules::ALWAYS_EXAMINED;
 use mettle_observe::spec::RunSpec;
-use mettle_reports::summary::course;
-use mettle_reports::verdict::{CHECKED_OPERATIONS, FaultCount, Finding, Status, VERSION, Verdict};
+
+use mettle_reports::verdict::{
+    CHECKED_OPERATIONS, Claim, FaultCount, Finding, Status, VERSION, Verdict,
+};
 use mettle_scenarios::directed::DirectedTest;
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::{Plan, checks};
@@ -56,7 +60,7 @@ pub(super) fn verdict(
     outcome: &Outcome,
     judged: &CheckResults<'_>,
 ) -> Result<Verdict, HarnessError> {
-    let CheckResults { judgement, service, exempt_permille, records, scope, system, .. } = judged;
+    let CheckResults { judgement, exempt_permille, records, scope, system, .. } = judged;
     if let Some(panic) = outcome.panic.as_ref().filter(|panic| panic.member.is_none()) {
         let (location, message) = (panic.location.clone(), panic.message.clone());
         return Err(HarnessError::Panic { location, message });
@@ -65,6 +69,59 @@ pub(super) fn verdict(
         return Err(HarnessError::NotConverged);
     }
     let faults = counts::by_kind(&outcome.faults, &spec.plan().dropped);
+    let findings = ranked(spec, outcome, judged, &faults);
+    let (findings, notes): (Vec<_>, Vec<_>) =
+        findings.into_iter().partition(|it| scope.counts(&it.checker));
+    let mut examined = examined(outcome, judged);
+    examined.retain(|check, _| scope.counts(check));
+    let directed = outcome.timeline.faults.iter().filter_map(|span| DirectedTest::with_id(span.id));
+    let checked = (CHECKED_OPERATIONS.to_owned(), judgement.figures.ok);
+    let claims = [
+        Claim::of(judgement.figures.ok, "operation", "linearizable"),
+        Claim::of(judgement.figures.events, "watch event", "right, and in order"),
+    ];
+    let mut verdict = Verdict {
+        version: VERSION,
+        scenario: spec.plan().scenario.clone(),
+        seed: spec.seed,
+        plants: spec.plants.iter().map(ToString::to_string).collect(),
+        verdict: Status::Pass,
+        checker: None,
+        check: None,
+        reason: None,
+        claims: claims.into_iter().flatten().collect(),
+        nodes: Member::all(spec.plan().members).map(|member| member.to_string()).collect(),
+        sim_seconds: outcome.timeline.end_ns as f64 / 1e9,
+        operations: outcome.operations,
+        traffic: outcome.traffic.clone(),
+        faults,
+        probes: outcome.probes.clone(),
+        course: Vec::new(),
+        other_courses: BTreeMap::new(),
+        examined,
+        seen: seen(records).into_iter().chain(consequences(outcome)).chain([checked]).collect(),
+        leaders: outcome.timeline.leaders.len() as u64,
+        trace_hash: format!("{:032x}", outcome.hash.global),
+        plan_hash: plan_hash(spec.plan()),
+        findings,
+        system: Some((*system).to_owned()),
+        build: Some(Build::current()),
+        notes,
+        directed_tests: directed.map(|test| test.name().to_owned()).collect(),
+        exempt_permille: *exempt_permille,
+    };
+    verdict.conclude();
+    Ok(verdict)
+}
+
+/// Returns all findings, the likely cause first.
+fn ranked(
+    spec: &RunSpec,
+    outcome: &Outcome,
+    judged: &CheckResults<'_>,
+    faults: &[FaultCount],
+) -> Vec<Finding> {
+    let CheckResults { judgement, service, records, scope, .. } = judged;
     let (broken, inconclusive) = history(judgement, records);
     let mut observed = observed(outcome);
     // The checks of files and of administration run after the traffic, each in turn.
@@ -86,55 +143,38 @@ pub(super) fn verdict(
                 (Status::Unknown, format!("{doubt}; otherwise: {}", finding.reason));
         }
     }
-    let too_little = judged.unrun.iter().cloned().chain(floor(spec, outcome, judgement, &faults));
+    let too_little = judged.unrun.iter().cloned().chain(floor(spec, outcome, judgement, faults));
     findings.extend(too_little.map(|reason| finding(Status::Unknown, "floor", reason)));
     let unexamined = unexamined(spec, outcome, judged).into_iter();
     findings.extend(unexamined.map(|reason| finding(Status::Unknown, "examined", reason)));
     findings.sort_by_key(|finding| finding.verdict);
-    findings.iter_mut().for_each(name);
-    let (findings, notes): (Vec<_>, Vec<_>) =
-        findings.into_iter().partition(|it| scope.counts(&it.checker));
-    let mut examined = examined(outcome, judged);
-    examined.retain(|check, _| scope.counts(check));
-    let directed = outcome.timeline.faults.iter().filter_map(|span| DirectedTest::with_id(span.id));
-    let (first, checked) =
-        (findings.first(), (CHECKED_OPERATIONS.to_owned(), judgement.figures.ok));
-    Ok(Verdict {
-        version: VERSION,
-        scenario: spec.plan().scenario.clone(),
-        seed: spec.seed,
-        plants: spec.plants.iter().map(ToString::to_string).collect(),
-        verdict: first.map_or(Status::Pass, |finding| finding.verdict),
-        checker: first.map(|finding| finding.checker.clone()),
-        check: first.map(|finding| checks::id(&finding.checker).to_owned()),
-        reason: first.map(|finding| finding.reason.clone()),
-        sim_seconds: outcome.timeline.end_ns as f64 / 1e9,
-        operations: outcome.operations,
-        traffic: outcome.traffic.clone(),
-        faults,
-        probes: outcome.probes.clone(),
-        course: first.map_or_else(Vec::new, |first| course(first, &outcome.timeline, records)),
-        examined,
-        seen: seen(records).into_iter().chain(consequences(outcome)).chain([checked]).collect(),
-        leaders: outcome.timeline.leaders.len() as u64,
-        trace_hash: format!("{:032x}", outcome.hash.global),
-        plan_hash: plan_hash(spec.plan()),
-        findings,
-        system: Some((*system).to_owned()),
-        build: Some(Build::current()),
-        notes,
-        directed_tests: directed.map(|test| test.name().to_owned()).collect(),
-        exempt_permille: *exempt_permille,
-    })
+    for finding in &mut findings {
+        complete(finding, records);
+        let mut exits = outcome.timeline.stops.iter().map(|exit| &exit.reason);
+        let quoted = exits.rfind(|reason| !reason.is_empty() && finding.reason.contains(*reason));
+        finding.fatal_message = finding.fatal_message.take().or(quoted.cloned());
+    }
+    findings
 }
 
-/// Prefixes the reason of a violation with the name of its anomaly.
-fn name(finding: &mut Finding) {
-    if let Some(name) = mettle_reports::checks::anomaly(&finding.checker)
-        .filter(|_| finding.verdict != Status::Unknown)
-    {
-        finding.reason = format!("{name}: {}", finding.reason);
+/// Names a violation's anomaly, also in front of its reason, and the members that it concerns.
+fn complete(finding: &mut Finding, records: &[Record]) {
+    let called = finding
+        .records
+        .iter()
+        .filter_map(|id| records.get(*id as usize))
+        .map(|it| it.member as u32);
+    let nodes = named_members(&finding.reason).into_iter().chain(called).filter(|node| *node > 0);
+    let mut whole = finding.clone().on(nodes);
+    if finding.verdict != Status::Unknown {
+        whole = match mettle_reports::checks::anomaly(&finding.checker) {
+            Some(name) => {
+                Finding { reason: format!("{name}: {}", whole.reason), ..whole }.named(name)
+            }
+            None => whole.with_stated_anomaly(),
+        };
     }
+    *finding = whole;
 }
 
 /// Returns the hash of a plan's printed form, as 32 hex digits. The recorded workload is excluded, because replaying it
@@ -146,7 +186,7 @@ pub(crate) fn plan_hash(plan: &Plan) -> String {
 }
 
 pub(super) fn finding(verdict: Status, checker: &str, reason: String) -> Finding {
-    Finding { verdict, checker: checker.to_owned(), reason, at_ns: None, records: Vec::new() }
+    Finding::new(verdict, checker, reason)
 }
 
 /// Merges the findings of the observer and the history checker, earliest first. A history violation is dated by the
@@ -210,7 +250,7 @@ fn unnamed(violation: &mettle_checker::Violation, records: &[Record]) -> Finding
 /// Returns a violation of a history as a verdict shows it.
 pub(super) fn of_violation(violation: &mettle_checker::Violation, records: &[Record]) -> Finding {
     let mut finding = unnamed(violation, records);
-    name(&mut finding);
+    complete(&mut finding, records);
     finding
 }
 
@@ -222,7 +262,7 @@ pub(super) fn of_history(
 ) -> Vec<Finding> {
     let (mut findings, inconclusive) = history(report, records);
     for finding in &mut findings {
-        name(finding);
+        complete(finding, records);
         finding.at_ns = finding.at_ns.or(times.get(&*finding.checker).copied());
     }
     findings.extend(inconclusive);
@@ -243,7 +283,7 @@ fn observed(outcome: &Outcome) -> Vec<Finding> {
     if let Some(panic) = &outcome.panic {
         let member = panic.member.map_or_else(String::new, |member| format!("{member} "));
         let reason = format!("{member}panicked at {}: {}", panic.location, panic.message);
-        findings.push(violation("no_panic", reason, panic.at_ns));
+        findings.push(violation("no_panic", reason, panic.at_ns).quoting(&panic.message));
     }
     findings
 }

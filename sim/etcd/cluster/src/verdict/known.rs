@@ -16,7 +16,7 @@ use mettle_sweep::Requests;
 use mettle_sweep::known::{Extent, Known, Match, Run, Server};
 
 use super::{Finished, findings};
-use crate::stored_log::Blame;
+
 use crate::target::executable::Identity;
 
 /// The maximum number of times that a history is checked again.
@@ -24,7 +24,6 @@ const ROUNDS_MAX: usize = 32;
 
 /// Moves the verdict's known violations to its notes, and adds those that they hid.
 pub(super) fn apply(known: &Known, run: Finished<'_>, options: &Options, verdict: &mut Verdict) {
-    let model = run.ledger.model();
     let server = server(run);
     let sent = &run.outcome.sent;
     let facts = Run {
@@ -32,7 +31,7 @@ pub(super) fn apply(known: &Known, run: Finished<'_>, options: &Options, verdict
         plan: run.spec.plan(),
         faults: &run.outcome.timeline.faults,
         effects: &run.ledger.affected_members(),
-        blamed: &|finding| Blame::of(model).members(finding),
+
         requests: Requests::new(&run.history.records, sent),
     };
     let all = known.take(facts, &mut verdict.findings, &[]);

@@ -10,6 +10,9 @@ pub(crate) mod report_dir;
 pub mod responses;
 mod unconfirmed_policy;
 
+use crate::stored_log::Blame;
+use mettle_reports::story;
+use mettle_world::member::Member;
 use std::collections::BTreeMap;
 
 use mettle_checker::access::AccessHistory;
@@ -27,7 +30,7 @@ use crate::error::HarnessError;
 use crate::excuse::{Versions, alarm_periods};
 use crate::outcome::Outcome;
 use crate::target::Target;
-use crate::transcript::{Transcript, first_member};
+use crate::transcript::Transcript;
 
 /// A run that has ended.
 #[derive(Clone, Copy)]
@@ -123,13 +126,14 @@ pub(crate) fn check(
     let mut verdict = findings::verdict(spec, outcome, &judged)?;
     for finding in &mut verdict.findings {
         finding.at_ns = finding.at_ns.or(broken_at_ns.get(&*finding.checker).copied());
+        if let Some(blamed) = Blame::of(ledger.model()).members(finding) {
+            finding.nodes = blamed.into_iter().collect();
+        }
     }
     if let Some(known) = known {
         known::apply(known, run, &options, &mut verdict);
     }
-    if let Some(first) = verdict.findings.first() {
-        verdict.course = course(run, first);
-    }
+    verdict.tell(|finding| course(run, finding));
     verdict.sim_seconds = end_ns(run) as f64 / 1e9;
     coverage::describe(run, &mut verdict);
     coverage::describe_availability(run, &availability, &mut verdict);
@@ -137,13 +141,21 @@ pub(crate) fn check(
     Ok((verdict, examined.report.placed))
 }
 
-/// Returns the events that led to a finding.
-fn course(run: Finished<'_>, finding: &Finding) -> Vec<TimelineEvent> {
-    let transcript = Transcript::of(run.ledger.model());
-    let at_ns = finding.at_ns.filter(|_| finding.records.is_empty());
-    let late = at_ns.map(|at_ns| transcript.course(at_ns, first_member(&finding.reason)));
+/// Returns the events that led to a finding, or the few events of a pass.
+fn course(run: Finished<'_>, finding: Option<&Finding>) -> Vec<TimelineEvent> {
+    let late = finding.filter(|it| it.records.is_empty()).and_then(|it| {
+        Some(
+            Transcript::of(run.ledger.model())
+                .course(it.at_ns?, it.nodes.first().copied().map(Member::of)),
+        )
+    });
     late.filter(|it| !it.is_empty()).unwrap_or_else(|| {
-        mettle_reports::summary::course(finding, &run.outcome.timeline, &run.history.records)
+        let records = if finding.is_some() { &run.history.records[..] } else { &[] };
+        story::course(
+            finding,
+            &run.outcome.timeline,
+            &story::operations(records, run.spec.plan().duration_ns),
+        )
     })
 }
 

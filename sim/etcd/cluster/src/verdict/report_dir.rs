@@ -1,11 +1,13 @@
 //! Writes the report directory. Every file except `index.html` is byte-identical for the same build and seed.
 
+use mettle_checker::history;
+use mettle_sweep::command::verify::FailureRate;
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
 use std::path::Path;
 
 use mettle_reports::commands::Commands;
-use mettle_reports::excerpt::{self, Shapes};
+use mettle_reports::excerpt::{self, Excerpt, Shapes};
 use mettle_reports::html;
 use mettle_reports::timeline::{Stop, Timeline};
 use mettle_reports::verdict::Verdict;
@@ -55,15 +57,30 @@ pub(crate) fn write(
         None => drop(std::fs::remove_file(folder.join(known::FILE))),
     }
     file("log.txt", &|out| out.write_all(outcome.timeline.log.as_bytes()))?;
-    let first_fault_ns = outcome.timeline.first_fault_ns();
-    let lines = excerpt::select(&outcome.timeline.log, verdict, first_fault_ns, &Shapes::default());
-    file(excerpt::FILE, &|out| Ok(serde_json::to_writer_pretty(out, &lines)?))?;
+    let successes = history
+        .records
+        .iter()
+        .filter(|it| it.outcome == history::Outcome::Ok)
+        .filter_map(|it| it.return_ns);
+    let routine_until_ns = outcome.timeline.routine_until_ns(successes.min());
+    let output =
+        excerpt::select(&outcome.timeline.log, verdict, routine_until_ns, &Shapes::default());
+    let excerpt = Excerpt { output, details: Vec::new() };
+    excerpt.write(folder).map_err(|why| wrong(folder, why))?;
+    FailureRate::forget(folder);
     let transcript = Transcript::of(ledger.model());
     let mut timeline = Timeline { placed, end_ns: super::end_ns(run), ..timeline(outcome) };
     timeline.faults.extend(transcript.parts());
     let mut annotations = ledger.model().annotations();
     annotations.extend(transcript.annotations());
-    let page = html::page(spec.plan(), history, verdict, &timeline, commands, &annotations);
+    let page = html::page(
+        spec.plan(),
+        history,
+        verdict,
+        &timeline,
+        commands,
+        &html::Details { annotations, excerpt, ..html::Details::default() },
+    );
     file("index.html", &|out| out.write_all(page.as_bytes()))
 }
 

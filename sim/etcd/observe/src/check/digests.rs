@@ -29,6 +29,18 @@ fn differing_key(one: &KeyDigests, other: &KeyDigests) -> Option<String> {
     Some(format!("; the first key that differs is {}", shown_key(key)))
 }
 
+/// Shows the first row of the other tables that differs.
+fn differing_row(one: &KeyDigests, other: &KeyDigests) -> Option<String> {
+    let (one, other) = (one.rows(), other.rows());
+    let name =
+        one.keys().chain(other.keys()).filter(|name| one.get(*name) != other.get(*name)).min()?;
+    let [first, second] =
+        [&one, &other].map(|rows| rows.get(name).map_or("nothing", String::as_str));
+    Some(format!(
+        "; the first row that differs is {name}: {first} in the first state, and {second} in the second"
+    ))
+}
+
 register!(Digests, Epoch, rank = 100);
 
 impl Check for Digests {
@@ -56,8 +68,9 @@ impl Check for Digests {
             let differing = parts.iter().filter(|part| !first_parts.contains(part));
             let names: Vec<&str> = differing.map(|(name, _)| *name).collect();
             let which = if names.is_empty() { "" } else { "; they differ in: " };
-            let key =
-                self.keys.get(&index).zip(keys).and_then(|(one, other)| differing_key(one, other));
+            let key = self.keys.get(&index).zip(keys).and_then(|(one, other)| {
+                differing_key(one, other).or_else(|| differing_row(one, other))
+            });
             format!("{states}{which}{}{}", names.join(", "), key.unwrap_or_default())
         })
     }

@@ -111,6 +111,27 @@ fn states_that_differ_name_the_first_key() {
 }
 
 #[test]
+fn different_states_show_their_first_different_row() {
+    let mut rules = Rules::default();
+    for digest in [1_u32, 2] {
+        let rows = move || {
+            [("lease 1", 5), ("lease 2", digest)]
+                .map(|(name, ttl)| (name.to_owned(), format!("ttl {ttl}")))
+                .into()
+        };
+        rules.state_keys(
+            mettle_platform::hook::KeyDigests::new(std::collections::BTreeMap::new).with_rows(rows),
+        );
+        rules.hear(0, Member::of(digest), Fact::Digested { index: 7, digest }, &Disks::default());
+    }
+    let reason = &rules.take().1[0].reason;
+    assert!(
+        reason.ends_with("is lease 2: ttl 1 in the first state, and ttl 2 in the second"),
+        "{reason}"
+    );
+}
+
+#[test]
 fn hashes_differ() {
     let facts = [
         (1, Fact::Hashed { revision: 64, compact_revision: 7, hash: 1 }),

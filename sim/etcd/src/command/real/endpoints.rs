@@ -3,6 +3,7 @@
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
 use mettle_sweep::child::Forward;
+use mettle_sweep::interrupt;
 
 use super::super::report_dir::is_free;
 use super::super::repro;
@@ -46,19 +47,19 @@ pub(super) fn check(
     let real = Real { servers: Servers::Running(cluster), promises: false };
     let seconds = plans.first().map_or(0.0, |plan| plan.duration_ns as f64 / 1e9);
     console.text(&format!(
-        "sim=off {}, {under}, for {seconds} s; Ctrl-C ends the traffic early",
+        "{}, {under}, for {seconds} s; Ctrl-C ends the traffic early",
         real.system()
     ));
-    let interrupt = parent::interrupt()?;
+    interrupt::install();
     let run = |plan: Plan| {
         let report = report(args, &plan);
         is_free(&report)?;
         let mut job = job(plan, &real, runner.clone(), &report, &repro)?;
-        job.forward = Forward { stderr: Some(warn), interrupt: Some(interrupt.clone()) };
+        job.forward = Forward { stderr: Some(warn), interrupt: true };
         let RunEnd { verdict, cost, .. } = parent::run(&job);
         Ok(RealRun { verdict: verdict?, cost, report, repro: repro.clone(), data: None })
     };
-    Ok(each(args, plans.into_iter().take_while(|_| !interrupt.is_set()), run, &left_out, console))
+    Ok(each(args, plans.into_iter().take_while(|_| !interrupt::is_set()), run, &left_out, console))
 }
 
 /// Adapts a plan to an existing cluster. Only its duration, client and key counts, pace and deadlines apply.

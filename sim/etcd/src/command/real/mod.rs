@@ -41,7 +41,7 @@ pub(crate) fn real(args: &RealArgs) -> Result<u8, HarnessError> {
     let programs = Programs { runner: binaries::runner(console)?, server, promises };
     let first = plans.first().expect("there is at least one run");
     console.text(&format!(
-        "sim=off {} on {} of {}, seeds from {}{}",
+        "{} on {} of {}, seeds from {}{}",
         first.scenario,
         count(first.members.into(), "member"),
         programs.server.display(),
@@ -128,7 +128,7 @@ fn plans(args: &RealArgs, word: &str) -> Result<(PathBuf, Vec<Plan>), HarnessErr
         let plans = seeds.map(|seed| with_members(Plan { seed, ..plan.clone() }));
         return Ok((file.to_owned(), plans.collect()));
     }
-    let (path, scenario) = one_scenario(word)?;
+    let (path, scenario) = one_scenario(word, &[])?;
     let seed = match args.seed {
         Some(seed) => seed,
         None => drawn_seed()?,
@@ -188,7 +188,7 @@ impl RealRun {
     fn print(&self, is_only: bool, console: Console) -> Result<u8, HarnessError> {
         let RealRun { verdict, cost, report, repro, data } = self;
         if is_only || verdict.verdict != Status::Pass {
-            show(verdict, *cost, report, repro::only(repro), Program::SIMULATOR, console)?;
+            show(verdict, *cost, report, &repro::only(repro), Program::SIMULATOR, console)?;
         } else {
             console.text(&line(verdict));
             console.object(verdict)?;
@@ -244,7 +244,7 @@ fn line(verdict: &Verdict) -> String {
 
 /// Returns a run's report directory.
 fn report(args: &RealArgs, plan: &Plan) -> PathBuf {
-    let default = report_folder(None, plan, Program::SIMULATOR);
+    let default = report_folder(plan, Program::SIMULATOR);
     let name = default.file_name().unwrap_or_default().to_string_lossy().into_owned();
     match &args.report_dir {
         Some(folder) if args.runs == 1 => folder.clone(),

@@ -24,7 +24,7 @@ pub(in super::super) fn asked<'f>(
 
 /// Returns whether a report is the result of shrinking for this failure.
 pub(in super::super) fn is_shrunk_for(report: &Path, found: &Finding) -> bool {
-    shrunk_for(folder_of(report)) == Some(found.bucket())
+    shrunk_for(folder_of(report)) == Some(mettle_reports::verdict::Bucket::of(found))
 }
 
 /// Returns the first failure of `checker`, or the first of all if none is given.
@@ -33,7 +33,8 @@ pub(in super::super) fn wanted<'f>(
     checker: Option<&str>,
 ) -> Result<&'f Finding, HarnessError> {
     let mut failures = verdict.findings.iter().filter(|finding| is_failure(finding));
-    let is_wanted = |finding: &&Finding| checker.is_none_or(|checker| finding.checker == checker);
+    let check = checker.or(verdict.lead().map(|lead| &*lead.checker));
+    let is_wanted = |finding: &&Finding| Some(&*finding.checker) == check;
     let no_such =
         || HarnessError::NoSuchFailure { others: others(verdict, checker.unwrap_or_default()) };
     failures.find(is_wanted).ok_or_else(no_such)
@@ -68,7 +69,13 @@ mod tests {
         let about = |checker| asked(&verdict, checker, &folder).unwrap().checker.clone();
         assert_eq!(about(None), "first", "the directory does not exist");
         let program = crate::parent::Program::SIMULATOR;
-        Journal::open(&folder, "p", &verdict.findings[1].bucket(), program).unwrap();
+        Journal::open(
+            &folder,
+            "p",
+            &mettle_reports::verdict::Bucket::of(&verdict.findings[1]),
+            program,
+        )
+        .unwrap();
         assert_eq!((about(None), about(Some("first"))), ("kept".to_owned(), "first".to_owned()));
     }
 }

@@ -25,7 +25,7 @@ pub(super) fn begin(
     job.words.push("--tape".into());
     let mut judged = parent::run_judged(&job).0?;
     let taped = Plan { tape: judged.tape.take().or(plan.tape), ..plan };
-    let bucket = wanted(&judged.verdict, checker)?.bucket();
+    let bucket = Bucket::of(&wanted(&judged.verdict, checker)?.clone());
     let found = Found::of(&judged.verdict, judged.strikes, &bucket).unwrap_or_default();
     let plan = Plan { floor: floor(&bucket), ..taped };
     Ok((bucket, Smallest { plan, found }))

@@ -22,6 +22,8 @@ mod runs;
 mod scenario_file;
 mod test_text;
 
+use mettle_sweep::flags::SMALLEST;
+use mettle_sweep::interrupt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -30,7 +32,7 @@ use mettle_server::probe::NAMES;
 
 use super::load::parse_plan;
 use super::recorded;
-use super::report_dir::{disambiguate, folder_of, report_folder};
+use super::report_dir::{disambiguate, folder_of, report_folder, saved_plan_report_dir};
 use super::shipped::catalog;
 use crate::args::ShrinkArgs;
 use crate::console::Console;
@@ -46,61 +48,58 @@ pub(crate) use result::Shrunk;
 pub(super) use runs::STEPS;
 use runs::{Bounds, Runs};
 
-/// Default parent of output directories, relative to the current directory.
-const FOLDER: &str = "target/shrunk";
-
-/// Time limit for a shrink that `sweep` or `planted` starts, chosen to give a result within two minutes.
-pub(super) const TIME: Duration = Duration::from_secs(110);
+/// Time limit for a shrink that `planted` starts, chosen to give a result within two minutes.
+const TIME: Duration = Duration::from_secs(110);
 
 /// Shrinks the failing run of a report or a plan.
 pub(crate) fn shrink(args: &ShrinkArgs, program: Program) -> Result<u8, HarnessError> {
-    let program = recorded::select_system(&args.plan, args.force, program)?;
-    let plan = read(&args.plan, NAMES)?;
-    recorded::reproduce(&args.plan, &plan, args.force, program)?;
-    let folder = args.report_dir.clone().unwrap_or_else(|| folder(&plan, program));
+    let ShrinkArgs { rerun, limits, .. } = args;
+    let report = &rerun.of.report;
+    let program = recorded::select_system(report, rerun.force, program)?;
+    let plan = read(report, NAMES)?;
+    recorded::reproduce(report, &plan, rerun.force, program)?;
+    let folder = args.report_dir.clone().unwrap_or_else(|| folder(report, &plan, program));
     let bounds = Bounds {
-        jobs: args.jobs.map_or_else(pool::cores, usize::from),
+        jobs: limits.jobs.get(),
         runs: args.max_runs.unwrap_or(u64::MAX),
-        time: args.max_seconds.map(Duration::from_secs),
+        time: Some(limits.time_limit()),
         program,
     };
-    let console = Console::new(args.json);
+    let console = Console::new(rerun.json);
     // A run that was already shrunk is by default shrunk further for the same failure.
-    let before = || Some(journal::shrunk_for(folder_of(&args.plan))?.checker);
-    let checker = args.checker.clone().or_else(before);
-    let shrunk = smallest(plan, checker.as_deref(), &folder, bounds, console)?;
-    shrunk.add_to_page(&args.plan)?;
-    Ok(shrunk.exit_code)
+    let before = || Some(journal::shrunk_for(folder_of(report))?.checker);
+    let checker = rerun.of.check.clone().or_else(before);
+    let shrunk = smallest(plan, checker.as_deref(), (report, &folder), bounds, console)?;
+    shrunk.add_to_page(report)?;
+    shrunk.measure(bounds)?;
+    console.show(&shrunk.view, &shrunk.fields)?;
+    Ok(shrunk.view.status.exit_code())
 }
 
 /// Shrinks the run of a report within a time limit, without printing anything.
 pub(super) fn quietly(
     report: &Path,
-    checker: &str,
+    checker: Option<&str>,
     jobs: usize,
     time: Duration,
     program: Program,
 ) -> Result<Shrunk, HarnessError> {
-    let shrunk = within(read(report, NAMES)?, checker, jobs, time, program)?;
+    let plan = read(report, NAMES)?;
+    let (folder, bounds) = (
+        folder(report, &plan, program),
+        Bounds { jobs, runs: u64::MAX, time: Some(time), program },
+    );
+    let shrunk = smallest(plan, checker, (report, &folder), bounds, Console::silent())?;
     shrunk.add_to_page(report)?;
+    shrunk.measure(bounds)?;
     Ok(shrunk)
 }
 
 /// Shrinks a plan of the built-in server that has no report within [`TIME`], without printing anything.
 pub(super) fn of_plan(plan: Plan, checker: &str, jobs: usize) -> Result<Shrunk, HarnessError> {
-    within(plan, checker, jobs, TIME, Program::SIMULATOR)
-}
-
-fn within(
-    plan: Plan,
-    checker: &str,
-    jobs: usize,
-    time: Duration,
-    program: Program,
-) -> Result<Shrunk, HarnessError> {
-    let folder = folder(&plan, program);
-    let bounds = Bounds { jobs, runs: u64::MAX, time: Some(time), program };
-    smallest(plan, Some(checker), &folder, bounds, Console::silent())
+    let folder = report_folder(&plan, Program::SIMULATOR).join(SMALLEST);
+    let bounds = Bounds { jobs, runs: u64::MAX, time: Some(TIME), program: Program::SIMULATOR };
+    smallest(plan, Some(checker), (&folder, &folder), bounds, Console::silent())
 }
 
 /// Shrinks the plan of a library test within a time limit, without printing anything.
@@ -112,18 +111,19 @@ pub(crate) fn shrink_of_test(
     time: Duration,
 ) -> Result<Shrunk, HarnessError> {
     let bounds = Bounds { jobs: pool::cores(), runs: u64::MAX, time: Some(time), program };
-    smallest(plan, Some(checker), folder, bounds, Console::silent())
+    smallest(plan, Some(checker), (folder, folder), bounds, Console::silent())
 }
 
+/// Shrinks the plan of the report or file `original` into `folder`.
 fn smallest(
     plan: Plan,
     checker: Option<&str>,
-    folder: &Path,
+    (original, folder): (&Path, &Path),
     bounds: Bounds,
     console: Console,
 ) -> Result<Shrunk, HarnessError> {
     check_report(folder)?;
-    console.text(&format!("sim=on {} seed={} (shrink)", plan.scenario, plan.seed));
+    interrupt::install();
     let clock = Clock::start(bounds.time);
     let (bucket, begin) = initial_run::begin(plan, checker, bounds.program)?;
     console.text(&format!("shrinking for {bucket}"));
@@ -136,8 +136,8 @@ fn smallest(
     let mut search = Search::new(begin.clone(), &mut runs);
     let stopped = mettle_plans::shrink::shrink(&mut search, &bucket).err();
     let (fallbacks, smallest) = (search.fallbacks(), search.smallest);
-    let ending = Ending { folder, bucket: &bucket, begin: &begin, smallest, stopped };
-    ending.write(fallbacks, &mut runs, console)
+    let ending = Ending { original, folder, bucket: &bucket, begin: &begin, smallest, stopped };
+    ending.write(fallbacks, &mut runs)
 }
 
 /// Reads a plan from a report directory or a file. `probes` are the probe names that it may use.
@@ -149,7 +149,16 @@ pub(crate) fn read(path: &Path, probes: &[&str]) -> Result<Plan, HarnessError> {
     parse_plan(&file.display().to_string(), &text, probes)
 }
 
-/// Returns the default output directory for a plan.
-fn folder(plan: &Plan, program: Program) -> PathBuf {
-    disambiguate(report_folder(Some(Path::new(FOLDER)), plan, program), program)
+/// Returns the default output directory for a report or a plan. A smallest run is replaced by a still smaller one.
+fn folder(path: &Path, plan: &Plan, program: Program) -> PathBuf {
+    match folder_of(path) {
+        report
+            if !path.is_dir() && !path.ends_with("plan.json")
+                || !report.join("verdict.json").is_file() =>
+        {
+            disambiguate(saved_plan_report_dir(path, plan, program), program).join(SMALLEST)
+        }
+        report if report.ends_with(SMALLEST) => report.to_owned(),
+        report => report.join(SMALLEST),
+    }
 }

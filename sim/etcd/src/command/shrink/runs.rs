@@ -22,7 +22,7 @@ use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
 use mettle_plans::shrink::Found;
 use mettle_plans::shrink::{Candidate, Evaluator, Hit, Smallest, Stop};
-use mettle_sweep::{Interrupt, pool};
+use mettle_sweep::{interrupt, pool};
 use mettle_world::trace::InspectOptions;
 
 /// Step limit of the linearizability search for a candidate. A shrunk run has more writes with unknown outcomes than
@@ -59,7 +59,6 @@ pub(super) struct Runs {
     pub(super) undecided: u64,
     /// The most recent harness error. A candidate with an error counts as not reproducing the failure.
     pub(super) failed: Option<HarnessError>,
-    stop: Interrupt,
     bar: ProgressBar,
 }
 
@@ -93,7 +92,7 @@ impl Runs {
             started: 0,
             undecided: 0,
             failed: None,
-            stop: parent::interrupt()?,
+
             bar: console::spinner("{spinner} {pos} tried in {elapsed}; smallest: {msg}"),
         })
     }
@@ -220,7 +219,7 @@ impl Runs {
             &places,
             this.bounds.jobs,
             |place| {
-                if this.stop.is_set() || this.is_late() {
+                if interrupt::is_set() || this.is_late() {
                     return ControlFlow::Break(());
                 }
                 let Some(plan) = plan(*place) else { return ControlFlow::Continue(None) };
@@ -248,7 +247,7 @@ impl Runs {
             self.tried += hit.place as u64 + 1;
             return Ok(Some(hit));
         }
-        if self.stop.is_set() {
+        if interrupt::is_set() {
             return Err(Stop::Asked);
         }
         if self.is_late() {

@@ -28,5 +28,6 @@ pub(in super::super) fn hash_of_build(program: Program) -> Result<String, Harnes
         }
     }
     bytes.extend(program.known.iter().flat_map(|(_, list)| list.text().bytes()));
+    bytes.extend(program.faults.0.bytes());
     Ok(hash(&bytes))
 }

@@ -44,11 +44,12 @@ pub(super) fn inputs(words: &[String], program: Program) -> Result<Vec<SweepInpu
         }
         plans.extend(saved);
     }
-    let scenarios = scenarios(&others)?.into_iter();
+    let scenarios = scenarios(&others, program.faults.1)?.into_iter();
     let mut sources: Vec<_> =
         scenarios.map(|(path, it)| (path, Source::Scenario(Box::new(it)))).collect();
     for (path, plan) in plans {
         recorded::require_server(&path, program)?;
+        super::super::run::refuse_faults(program)?;
         sources.push((path, Source::Plan(Box::new(plan))));
     }
     // One file can have several paths, and a shipped one is also built in.
@@ -148,10 +149,10 @@ impl SweepInput {
                 (plan, again)
             }
             Source::Plan(plan) => {
-                let mut plan = Plan { seed, scenario: self.name.clone(), ..Plan::clone(plan) };
-                plan.plants.extend(plants);
-                plan.plants.sort_unstable();
-                plan.plants.dedup();
+                let plan = super::super::run::with_plants(
+                    Plan { seed, scenario: self.name.clone(), ..Plan::clone(plan) },
+                    plants,
+                );
                 let again = repro::with_server(repro::kept(&self.path), program);
                 (plan, repro::planted(format!("{again} --seed {seed}"), plants))
             }

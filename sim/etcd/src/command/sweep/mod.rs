@@ -8,37 +8,25 @@ mod review;
 mod run_result;
 mod written;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use indicatif::{ProgressBar, ProgressStyle};
 use mettle_reports::verdict::Status;
-use mettle_sweep::RunRecord;
+use mettle_scenarios::{Plan, invocation};
 pub(super) use mettle_sweep::count;
-use mettle_sweep::driver::{
-    self, Driver, Finished, Identity, Input, Output, Progress, Shrinking, Shrunk, Subject,
-};
-use mettle_sweep::flags::{MergeFlags, OutputFlags};
-use serde::Serialize;
+use mettle_sweep::driver::{self, Driver, Finished, Identity, Input, Output, Shrunk, Subject};
+use mettle_sweep::flags::{MergeFlags, OutputFlags, REPORTS};
+use mettle_sweep::{CrashPoints, Outcome, RunRecord, interrupt};
 
 use super::load::warn_of_retired;
-use super::report_dir::{REPORTS, absolute, disambiguate, report_folder};
+use super::report_dir::{absolute, disambiguate, scenario_folder};
 use super::{determinism, repro, shrink};
 use crate::args::SweepArgs;
-use crate::console::{self, Console};
-use crate::error::{EXIT_HARNESS, HarnessError};
+use crate::console::Console;
+use crate::error::HarnessError;
 use crate::parent::{self, Program, RunEnd, RunJob};
 pub(super) use hashes::{hash, hash_of, hash_of_build};
 use input::SweepInput;
 use review::{Gaps, Reviewer};
-
-/// The output of `--json`.
-#[derive(Serialize)]
-struct Object {
-    #[serde(flatten)]
-    finished: Finished,
-    #[serde(flatten)]
-    gaps: Gaps,
-}
 
 /// Runs all seeds of all scenarios, or one shard of these runs.
 pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessError> {
@@ -58,67 +46,69 @@ pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessErr
     } else {
         input::inputs(&args.scenarios, program)?.into_iter().map(|input| (input, None)).unzip()
     };
-    let shrinks = flags.shrink_for.map_or(flags.shrink, |limit| !limit.is_zero());
+    let folder = |input: &SweepInput| scenario_folder(&input.name, &args.plant, program);
+    let own = if let [only] = &inputs[..] { folder(only) } else { String::new() };
+    let directory =
+        flags.output.report_dir.clone().unwrap_or_else(|| Path::new(REPORTS).join(&own));
+    let folders = inputs
+        .iter()
+        .map(|it| if own.is_empty() { directory.join(folder(it)) } else { directory.clone() })
+        .collect();
     let listed = |(input, weight): (&SweepInput, _)| Input { name: input.name.clone(), weight };
     let driver = Driver {
         flags,
         inputs: inputs.iter().zip(weights).map(listed).collect(),
         first_seed: None,
-        is_ordered: false,
-        is_one_seed_at_a_time: false,
-        shrinking: if shrinks { Shrinking::Meanwhile } else { Shrinking::Never },
-        interrupt: parent::interrupt()?,
-        output: output(&flags.output),
+        // Otherwise a slow run would keep the results of later ones out of the checkpoint.
+        is_ordered: flags.failure_limit() == Some(1) && flags.checkpoint.is_none(),
+        console,
+        output: output(&flags.output, &directory),
     };
-    let progress = Bar { console, bar: bar() };
-    let runs = Runs { args, inputs, program };
-    show(driver.run(&runs, &mut Reviewer::new(program), &progress), console)
+    interrupt::install();
+    show(driver.run(&Runs { args, inputs, folders, program }, &mut Reviewer::new(program)), console)
 }
 
 /// Combines the checkpoint files of a sweep's shards.
 pub(crate) fn merge(flags: &MergeFlags) -> Result<u8, HarnessError> {
     let mut reviewer = Reviewer::new(Program::SIMULATOR);
-    let merged = driver::merge(&flags.files, &output(&flags.output), &mut reviewer);
+    let merged = driver::merge(
+        &flags.files,
+        &output(&flags.output, flags.output.report_dir.as_deref().unwrap_or(Path::new(REPORTS))),
+        &mut reviewer,
+    );
     show(merged, Console::new(flags.output.json))
 }
 
-fn output(flags: &OutputFlags) -> Output<'_> {
-    Output {
-        flags,
-        directory: flags.report_dir.as_deref().unwrap_or(Path::new(REPORTS)),
-        name: "cargo sim sweep",
-        command: repro::typed(),
-        shrink_command: repro::shrink,
-    }
+fn output<'a>(flags: &'a OutputFlags, directory: &'a Path) -> Output<'a> {
+    Output { flags, directory, tool: invocation::command(), command: repro::typed() }
 }
 
 /// Prints a result, and returns its exit code.
 fn show(result: Result<Finished, String>, console: Console) -> Result<u8, HarnessError> {
-    let complain = |error: &String| console::warn(&format!("error: {error}"));
-    let Ok(finished) = result.inspect_err(complain) else { return Ok(EXIT_HARNESS) };
-    finished.lines().for_each(|line| console.text(line));
-    finished.errors.iter().for_each(complain);
-    let exit_code = finished.exit_code;
-    if finished.errors.is_empty() {
-        console.object(&Object { gaps: Gaps::of(&finished.summary), finished })?;
-    }
-    Ok(exit_code)
+    let finished = result.map_err(HarnessError::Usage)?;
+    Ok(finished.print(console, &Gaps::of(&finished.summary)))
 }
 
 struct Runs<'a> {
     args: &'a SweepArgs,
     inputs: Vec<SweepInput>,
+    /// The directory of each input's reports.
+    folders: Vec<PathBuf>,
     program: Program,
 }
 
-impl Subject for Runs<'_> {
+impl Runs<'_> {
     /// A failing run is repeated to write its report, and a sampled passing one in a different environment.
-    fn run(&self, input: usize, seed: u64, is_repeated: bool) -> RunRecord {
-        let program = self.program;
-        let (plan, again) = self.inputs[input].plan(seed, &self.args.plant, program);
-        let parent = self.args.flags.output.report_dir.as_deref();
-        let report = disambiguate(report_folder(parent, &plan, program), program);
-        let mut job = RunJob::by(program, plan);
+    fn one(
+        &self,
+        input: usize,
+        plan: Plan,
+        (name, again): (&str, String),
+        is_repeated: bool,
+    ) -> RunRecord {
+        let report = disambiguate(self.folders[input].join(name), self.program);
+        let mut job = RunJob::by(self.program, plan);
+        job.forward.interrupt = true;
         let first = parent::run(&job);
         let passed = first.verdict.as_ref().is_ok_and(|verdict| verdict.verdict == Status::Pass);
         let is_portfolio = self.args.scenarios.is_empty();
@@ -136,19 +126,48 @@ impl Subject for Runs<'_> {
         };
         RunRecord { written, ..run_result::record(again, &job.plan, &report, ends) }
     }
+}
 
-    fn shrink(&self, report: &Path, checker: &str, jobs: usize) -> Result<Shrunk, String> {
-        let time = self.args.flags.shrink_for.unwrap_or(shrink::TIME);
-        let shrink::Shrunk { complete, left, report, repro, needs, .. } =
-            shrink::quietly(report, checker, jobs, time, self.program)
-                .map_err(|error| error.to_string())?;
-        Ok(Shrunk { complete, left, report, repro, needs })
+impl Subject for Runs<'_> {
+    fn run(&self, input: usize, seed: u64, is_repeated: bool) -> RunRecord {
+        let (SweepArgs { flags, plant, .. }, source) = (self.args, &self.inputs[input]);
+        let (plan, again) = source.plan(seed, plant, self.program);
+        let name = format!("{}seed-{seed}", if source.scenario().is_some() { "" } else { "plan-" });
+        let Some(option) = flags.crash_points_option() else {
+            return self.one(input, plan, (&name, again), is_repeated);
+        };
+        let sweep = format!(
+            "{} sweep {} --seeds {seed} {option}",
+            invocation::command(),
+            repro::quoted(&source.path)
+        );
+        let again = repro::planted(
+            repro::with_faults(repro::with_server(sweep, self.program), self.program),
+            plant,
+        );
+        let run = |plan, point: &str| {
+            self.one(input, plan, (&format!("{name}-{point}"), again.clone()), is_repeated)
+        };
+        let searched = CrashPoints { flags, run: &run }.search(&plan);
+        searched.unwrap_or_else(|error| {
+            RunRecord::new(&source.name, seed, Outcome::Error(error), again.clone())
+        })
+    }
+
+    fn shrink(&self, report: &Path) -> Result<Shrunk, String> {
+        let flags = &self.args.flags;
+        let shrunk =
+            shrink::quietly(report, None, flags.jobs.get(), flags.shrink_time(), self.program);
+        shrunk.map(|shrunk| shrunk.smallest).map_err(|error| error.to_string())
     }
 
     fn check_reports(&self) -> std::io::Result<()> {
-        let parent = self.args.flags.output.report_dir.as_deref().unwrap_or(Path::new(REPORTS));
-        let mut prefixes = self.inputs.iter().map(|input| input.name.replace('/', "-") + "-");
-        prefixes.try_for_each(|prefix| mettle_output::report::check_seeds(parent, &prefix))
+        let check = |folder: &PathBuf| {
+            ["seed-", "plan-seed-"]
+                .into_iter()
+                .try_for_each(|it| mettle_output::report::check_seeds(folder, it))
+        };
+        self.folders.iter().try_for_each(check)
     }
 
     fn identity(&self) -> Result<Identity, String> {
@@ -173,32 +192,6 @@ fn repeated(job: &RunJob, first: RunEnd) -> Vec<RunEnd> {
         second.verdict = Err(HarnessError::NotTheSame { told });
     }
     vec![first, second]
-}
-
-struct Bar {
-    console: Console,
-    bar: ProgressBar,
-}
-
-impl Progress for Bar {
-    fn line(&self, text: &str) {
-        self.bar.suspend(|| self.console.text(text));
-    }
-
-    fn status(&self, done: u64, all: u64, text: &str) {
-        if all == 0 {
-            return self.bar.finish_and_clear();
-        }
-        self.bar.set_length(all);
-        self.bar.set_message(text.to_owned());
-        self.bar.set_position(done);
-    }
-}
-
-fn bar() -> ProgressBar {
-    let style = ProgressStyle::with_template("{bar:30} {pos}/{len} {msg} ({eta} left)")
-        .expect("the template is valid");
-    ProgressBar::no_length().with_style(style)
 }
 
 #[cfg(test)]

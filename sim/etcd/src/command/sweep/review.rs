@@ -96,26 +96,34 @@ impl Review for Reviewer {
             listed("required coverage is missing", &missing).map(Objection::Unknown),
             listed("faults that never had an effect", &faults_without_effect).map(Objection::Error),
         ];
-        let mut lines = vec![format!(
+        let requests = summary.seen.get(AVAILABILITY_REQUESTS).filter(|requests| **requests > 0);
+        let rows = [
+            ("server", self.program.executables.map(repro::flags)),
+            (
+                "availability",
+                requests.map(|it| format!("checked for {it} requests of the workloads")),
+            ),
+            ("not tested", (!not_tested.is_empty()).then(|| not_tested.join(", "))),
+        ];
+        let checked = format!(
             "checked for linearizability: {} of the {} successful operations; {} sent",
             summary.checked_operations, summary.ok_operations, summary.sent_operations,
-        )];
-        let requests = summary.seen.get(AVAILABILITY_REQUESTS).filter(|requests| **requests > 0);
-        lines.extend(
-            requests.map(|it| format!("checked for availability: {it} requests of the workloads")),
         );
-        lines.extend(
-            (!not_tested.is_empty()).then(|| format!("not tested: {}", not_tested.join(", "))),
-        );
-        lines.extend(pairs.line());
-        lines.extend(summary.coverage.lines());
-        lines.extend(unreached.lines(summary.runs));
-        let server = self.program.executables.map(repro::flags);
-        lines.extend(server.map(|flags| format!("server: executable ({flags})")));
+        let coverage =
+            [checked].into_iter().chain(pairs.line()).chain(summary.coverage.gaps_line());
+        let coverage = coverage.chain(unreached.lines(summary.runs)).map(|line| ("coverage", line));
+        // The last operations of a storage job can lie beyond the end of the traffic, but only few.
+        let missed = (summary.missed_crashes > summary.runs / 10).then(|| {
+            Objection::Unknown(format!(
+                "{} runs ended before their crash point",
+                summary.missed_crashes
+            ))
+        });
         let idle = self.written.objections().map(Objection::Unknown);
         Remarks {
-            objections: objections.into_iter().flatten().chain(idle).collect(),
-            lines,
+            objections: objections.into_iter().flatten().chain(idle).chain(missed).collect(),
+            rows: rows.into_iter().filter_map(|(label, text)| Some((label, text?))).collect(),
+            more_rows: coverage.collect(),
             sections: page::coverage_sections(&summary.coverage) + &unreached.section(),
         }
     }

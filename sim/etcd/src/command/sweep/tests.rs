@@ -17,7 +17,7 @@ fn ended(ends: Vec<RunEnd>) -> RunRecord {
     run_result::record(
         "cargo sim run x.toml --seed 7".to_owned(),
         &plan,
-        Path::new("target/reports/test-x-7"),
+        Path::new("test-x/seed-7"),
         ends,
     )
 }
@@ -33,7 +33,13 @@ fn verdict(word: Status, effect: u64) -> Verdict {
         checker: failed.then(|| "kv".to_owned()),
         reason: failed.then(|| "why\nmore".to_owned()),
         course: Vec::new(),
-        findings: Vec::new(),
+        findings: failed
+            .then(|| mettle_reports::verdict::Finding::new(word, "kv", "why\nmore".to_owned()))
+            .into_iter()
+            .collect(),
+        other_courses: BTreeMap::new(),
+        claims: Vec::new(),
+        nodes: Vec::new(),
         sim_seconds: 10.0,
         operations: Operations { ok: 100, fail: 2, unknown: 1 },
         traffic: BTreeMap::new(),
@@ -81,9 +87,8 @@ fn judged(word: Status, effect: u64) -> RunRecord {
 fn a_failure_counts_both_processes_and_carries_its_command() {
     let broken = judged(Status::Broken, 0);
     assert_eq!(
-        broken.failure_line().unwrap(),
-        "broken: test/x seed 7: kv: why; report target/reports/test-x-7/index.html; \
-         cargo sim run x.toml --seed 7"
+        (broken.report.as_deref(), &*broken.repro),
+        (Some("test-x/seed-7"), "cargo sim run x.toml --seed 7")
     );
     assert!((broken.cpu_seconds - 1.0).abs() < 1e-9);
 }
@@ -100,8 +105,8 @@ fn a_run_that_is_not_the_same_twice_is_an_error() {
         let mut other = verdict(word, 0);
         other.trace_hash = "1".repeat(32);
         let ended = ended(vec![end(Ok(verdict(word, 0))), end(Ok(other))]);
-        let line = ended.failure_line().unwrap();
-        assert!(line.starts_with("error") && line.contains("the run is not deterministic"));
+        let (word, finding) = ended.finding().unwrap();
+        assert!(word == "error" && finding.reason.contains("the run is not deterministic"));
     }
 }
 

@@ -28,7 +28,6 @@ use super::saved_plans;
 use crate::args::PlantedArgs;
 use crate::console::{self, Console};
 use crate::error::HarnessError;
-use crate::parent;
 use checkpoint::{Checkpoint, Measured};
 use start::BugSearch;
 use statistics::Figures;
@@ -57,11 +56,12 @@ struct Row {
 pub(super) fn track_record(args: &PlantedArgs, starts: u64) -> Result<u8, HarnessError> {
     let console = Console::new(args.hunt.json);
     let word = args.hunt.scenario.as_deref().unwrap_or(SCENARIO);
-    let (path, scenario) = one_scenario(word)?;
+    let (path, scenario) = one_scenario(word, &[])?;
     let mut checkpoint = Checkpoint::open(&path, &scenario.name)?;
-    let limits = Limits::start(None).with_interrupt(parent::interrupt()?);
+    mettle_sweep::interrupt::install();
+    let limits = Limits::start(None);
     console.text(&format!(
-        "sim=on {}, {}\n  {}",
+        "{}, {}\n  {}",
         scenario.name,
         checkpoint.path().display(),
         statistics::HEAD

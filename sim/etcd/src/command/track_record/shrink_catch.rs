@@ -29,11 +29,11 @@ pub(super) fn shrink_first_catch(
         }
     };
     let small = ShrunkRun {
-        faults: shrunk.left.faults,
-        operations: shrunk.left.operations,
-        complete: shrunk.complete,
+        faults: shrunk.smallest.left.faults,
+        operations: shrunk.smallest.left.operations,
+        complete: shrunk.smallest.complete,
         seconds: begin.elapsed().as_secs_f64(),
-        report: shrunk.report.into(),
+        report: shrunk.smallest.report.into(),
     };
     checkpoint.keep_small(hunt.bug, small)
 }

@@ -1,7 +1,5 @@
 //! Reruns a plan in parallel with new seeds from a given time on ("futures"), and counts those that fail the same way.
 
-use std::time::Duration;
-
 use indicatif::ProgressBar;
 use mettle_plans::why::Continuations;
 use mettle_reports::verdict::Bucket;
@@ -42,11 +40,6 @@ impl Futures {
     /// Clears the progress bar.
     pub(super) fn end(&self) {
         self.bar.finish_and_clear();
-    }
-
-    /// Returns the wall-clock time since the start.
-    pub(super) fn elapsed(&self) -> Duration {
-        self.limits.elapsed()
     }
 }
 

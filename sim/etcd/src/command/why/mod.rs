@@ -9,62 +9,67 @@
 //! | `truncate` | truncates the run after the failure |
 //! | `continuations` | runs continuations and counts those that fail |
 //! | `events` | lists the events around that time |
-//! | `analysis`, `page` | output the result as JSON and as text |
+//! | `analysis` | writes the result as JSON |
 
 mod analysis;
 mod continuations;
 mod events;
-mod page;
+
 mod subject;
 mod truncate;
 
-use std::time::Duration;
-
 use mettle_server::probe::NAMES;
-use mettle_sweep::{Limits, pool};
+use mettle_sweep::command::why::explain;
+use mettle_sweep::{Limits, interrupt};
 
-use super::recorded;
 use super::shrink::{others, read};
+use super::{output, recorded, repro};
 use crate::args::WhyArgs;
 use crate::console::Console;
 use crate::error::HarnessError;
-use crate::parent::{self, Program};
+use crate::parent::Program;
 use analysis::Analysis;
 use continuations::Futures;
 use subject::Subject;
 
 /// Analyzes the failure of a report.
 pub(crate) fn why(args: &WhyArgs, program: Program) -> Result<u8, HarnessError> {
-    let console = Console::new(args.json);
-    let jobs = args.jobs.map_or_else(pool::cores, usize::from);
+    let WhyArgs { rerun, limits, .. } = args;
+    let (console, jobs, report) = (Console::new(rerun.json), limits.jobs.get(), &rerun.of.report);
+    let limits = Limits::start(limits.time_limit());
     // On Ctrl-C, print the partial result instead of exiting.
-    let limits = Limits::start(Duration::from_secs(args.max_seconds));
-    let interrupt = parent::interrupt()?;
-    let program = recorded::select_system(&args.report_dir, args.force, program)?;
-    let plan = read(&args.report_dir, NAMES)?;
-    recorded::reproduce(&args.report_dir, &plan, args.force, program)?;
-    console.text(&format!("sim=on {} seed={} (why)", plan.scenario, plan.seed));
-    let subject = Subject::of(plan, &args.report_dir, args.checker.as_deref(), program)?;
+    interrupt::install();
+    let program = recorded::select_system(report, rerun.force, program)?;
+    let plan = read(report, NAMES)?;
+    recorded::reproduce(report, &plan, rerun.force, program)?;
+    let subject = Subject::of(plan, report, rerun.of.check.as_deref(), program)?;
     let subject = subject.small_enough(jobs, limits.left() / 2, console);
-    let limits = Limits::start(limits.left()).with_interrupt(interrupt);
-    let futures = Futures::new(subject.found.bucket(), args.futures, jobs, limits, program);
-    let answer = asked(&subject, futures, console)?;
-    console.object(&answer)?;
+    let limits = Limits::start(limits.left());
+    let futures = Futures::new(
+        mettle_reports::verdict::Bucket::of(&subject.found),
+        args.futures,
+        jobs,
+        limits,
+        program,
+    );
+    let answer = asked(&subject, futures)?;
+    let Subject { report, verdict, found, .. } = &subject;
+    let (report, commands) = (super::report_dir::folder_of(report), repro::commands(report, ""));
+    let mut view = output::view(verdict, Some(&found.checker), report, &commands, program);
+    view.rows.retain(|(label, _)| *label != "reproduce");
+    explain(&mut view, verdict, &answer.cause, &answer.events, &commands);
+    console.show(&view, &answer)?;
     Ok(subject.found.verdict.exit_code())
 }
 
-/// Analyzes a run, writes the result to its report directory and prints it.
-fn asked(
-    subject: &Subject,
-    mut futures: Futures,
-    console: Console,
-) -> Result<Analysis, HarnessError> {
+/// Analyzes a run, writes the result to its report directory.
+fn asked(subject: &Subject, mut futures: Futures) -> Result<Analysis, HarnessError> {
     let Subject { report, plan, shown_ns, found, verdict, strikes, .. } = subject;
     let end_ns = shown_ns.unwrap_or((verdict.sim_seconds * 1e9) as u64);
     let cause = mettle_plans::why::analyze(plan, strikes, end_ns, &mut futures)?;
     // Nothing happens at time zero.
     let until_ns = cause.certain_ns.filter(|at_ns| *at_ns > 0).unwrap_or(end_ns);
-    let is_first = verdict.findings.first() == Some(found);
+
     let answer = Analysis {
         scenario: plan.scenario.clone(),
         seed: plan.seed,
@@ -75,18 +80,11 @@ fn asked(
         others: others(verdict, &found.checker),
         shown_ns: *shown_ns,
         cause,
-        course: if is_first {
-            mettle_reports::excerpt::interleave(
-                &verdict.course,
-                &mettle_reports::excerpt::read(report),
-            )
-        } else {
-            Vec::new()
-        },
+        course: verdict.other_courses.get(&found.checker).unwrap_or(&verdict.course).clone(),
         events: events::events(plan, until_ns, subject.program)?,
     };
     futures.end();
     answer.write(report)?;
-    console.text(page::page(&answer, &futures).trim_end());
+
     Ok(answer)
 }

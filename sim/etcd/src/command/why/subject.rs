@@ -68,8 +68,8 @@ impl Subject {
         ));
         let smaller = || {
             let shrunk =
-                shrink::quietly(&self.report, &self.found.checker, jobs, time, self.program)?;
-            let report = Path::new(&shrunk.report);
+                shrink::quietly(&self.report, Some(&self.found.checker), jobs, time, self.program)?;
+            let report = Path::new(&shrunk.smallest.report);
             Subject::of(read(report, NAMES)?, report, None, self.program)
         };
         smaller().unwrap_or_else(|error| {

@@ -35,7 +35,7 @@ pub(super) fn shorter(
     let plan = until(&whole.plan, end_ns);
     let (judged, cost) = parent::run_judged(&RunJob::by(program, plan.clone()));
     let judged = judged?;
-    let shown = finding(&judged.verdict.findings, &found.bucket());
+    let shown = finding(&judged.verdict.findings, &mettle_reports::verdict::Bucket::of(found));
     let shown_ns = shown.and_then(|shown| shown.at_ns).filter(|shown_ns| *shown_ns <= end_ns);
     let seconds = cost.cpu_seconds;
     Ok(if shown_ns.is_some() { Shorter { plan, shown_ns, seconds } } else { whole })

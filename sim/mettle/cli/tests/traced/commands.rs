@@ -2,7 +2,7 @@
 
 use mettle::{Command, Node, Role, Sim};
 
-use crate::support::{PTRACE, assert_has, brief, error, failure, sleep_ms};
+use crate::support::{PANIC, PTRACE, assert_has, brief, error, failure, sleep_ms};
 
 fn alone(command: fn(Node) -> Command) -> Sim {
     brief(Sim::commands(1, command).without_model(), 1, &[])
@@ -30,7 +30,7 @@ fn a_panic_is_no_exit() {
     let sim = alone(|_| {
         Command::new("sh").args(["-c", "echo 'panic: boom'; echo 'goroutine 1 [running]:'; exit 2"])
     });
-    failure(sim.allow_exits(), &["no_panic: m1 panicked: panic: boom"]);
+    failure(sim.allow_exits(), &[PANIC, "m1 panicked: panic: boom"]);
 }
 
 #[test(needs(PTRACE))]
@@ -39,7 +39,7 @@ fn an_exception_that_ends_only_its_thread_is_a_panic() {
         let output = "Exception in thread \"worker\" java.lang.AssertionError\n";
         Command::new("tail").args(["-f", "/etc/out"]).file("/etc/out", output)
     });
-    failure(sim, &["no_panic: m1 panicked: Exception in thread \"worker\""]);
+    failure(sim, &[PANIC, "m1 panicked: Exception in thread \"worker\""]);
 }
 
 #[test(needs(PTRACE))]
@@ -62,5 +62,5 @@ fn a_shared_node_can_crash_beside_a_command() {
     });
     let sleeping = Role::command("sleep", 1, |_| Command::new("sleep").arg(1000));
     let sim = Sim::roles([sleeping, crashing]).without_model().single_process();
-    failure(brief(sim, 2, &[]), &["m2 panicked: SIGSEGV"]);
+    failure(brief(sim, 2, &[]), &["rust panicked: SIGSEGV", "rust is m2"]);
 }

@@ -51,21 +51,18 @@ fn gdb(project: &Project, files: &[&str], commands: &[&str]) -> String {
     String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
 }
 
-/// Runs gdb on a replay, and returns the output of both.
+/// Runs gdb on a replay, and returns its output and the replay's standard error.
 fn debug(project: &Project, replay: &str, commands: &[&str]) -> (String, String) {
-    let mut mettle = Command::new(METTLE);
-    mettle
-        .args(replay.split(' '))
-        .current_dir(&project.0)
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let mut mettle = mettle.spawn().unwrap();
+    let mut mettle =
+        project.command(replay).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let mut notices = BufReader::new(mettle.stderr.take().unwrap()).lines().map(Result::unwrap);
     let attach = notices
         .find_map(|line| Some(line.strip_prefix("attach with: gdb -ex ")?.to_owned()))
         .unwrap();
     let session = gdb(project, &[], &[&[attach.trim_matches('\'')], commands].concat());
-    (session, String::from_utf8(mettle.wait_with_output().unwrap().stdout).unwrap())
+    let rest = notices.collect::<Vec<_>>().join("\n");
+    mettle.wait().unwrap();
+    (session, rest)
 }
 
 #[test(needs(PTRACE), slow)]

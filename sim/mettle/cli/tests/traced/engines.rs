@@ -92,7 +92,10 @@ fn only_a_single_process_hides_a_lost_write_and_its_summary_says_so() {
     let kill = "kind = 'kill'\nat = '900ms'\nfor = '50ms'";
     let sim = brief(Sim::engine::<Forgetful>(1), 1, &[kill]).keys(1).without_holds();
     failure(sim.clone(), &["linearizability"]);
-    assert_has(&sim.single_process().try_run().unwrap().to_string(), &["; single process: "]);
+    assert_has(
+        &sim.single_process().try_run().unwrap().to_string(),
+        &["note         single process: "],
+    );
 }
 
 #[test(needs(PTRACE), slow)]

@@ -1,7 +1,7 @@
 //! What a sweep must have tested before it passes, and the mistakes in a setup that leave it without a verdict.
 
 use crate::project::{IDLE, Project, run, shell};
-use crate::support::PTRACE;
+use crate::support::{PANIC, PTRACE};
 
 const PASSES: &str = "[[script]]\nphase = 'final'\ncommand = ['true']\n";
 
@@ -58,7 +58,11 @@ fn a_fault_outlasts_a_lease() {
             abort();
         }"#,
     );
-    project.prints("sweep s.toml --seeds 0..2 --shrink-seconds 0", 1, &["seed 1 fails: no_panic"]);
+    project.prints(
+        "sweep s.toml --seeds 0..2 --shrink-seconds 0",
+        1,
+        &[&format!("{PANIC}  s  seed 1  ")],
+    );
 }
 
 #[test(needs(PTRACE))]

@@ -4,7 +4,7 @@ use std::hint::black_box;
 
 use mettle::Sim;
 
-use crate::support::{PTRACE, error, failure, program, sleep_ms};
+use crate::support::{PANIC, PTRACE, error, failure, program, sleep_ms};
 
 const CULPRIT: &str = "culprit";
 
@@ -24,7 +24,7 @@ fn isolated(main: fn()) -> Sim {
 #[test(needs(PTRACE), slow)]
 fn a_caught_panic_fails_unless_it_is_allowed() {
     let sim = isolated(|| drop(std::panic::catch_unwind(|| panic!("boom"))));
-    failure(sim.clone(), &["no_panic: m1 panicked: boom; at ", CULPRIT]);
+    failure(sim.clone(), &[PANIC, "m1 panicked: boom; at ", CULPRIT]);
     assert_eq!(sim.allow_panics().try_run().unwrap().caught_panics, 1);
 }
 
@@ -36,7 +36,7 @@ fn no_hook_hides_a_panic() {
             drop(std::thread::spawn(|| panic!("boom")).join());
         }
     });
-    failure(sim.clone(), &["no_panic: m1 panicked: boom"]);
+    failure(sim.clone(), &[PANIC, "m1 panicked: boom"]);
     assert_eq!(sim.allow_panics().allow_exits().try_run().unwrap().restarts, 1);
 }
 

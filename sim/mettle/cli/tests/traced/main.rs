@@ -13,16 +13,21 @@ mod failures;
 mod first_steps;
 mod holds;
 mod images;
+mod interrupts;
 mod nodes;
 mod operators;
 mod own_checkers;
 mod programs;
 mod project;
 mod redis;
+mod references;
+mod routes;
 mod support;
 mod surroundings;
 mod system_files;
 mod toy;
+mod verdicts;
+mod verify;
 
 fn main() -> std::process::ExitCode {
     mettle_testing::main()

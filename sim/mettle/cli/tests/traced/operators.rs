@@ -20,13 +20,13 @@ fn a_line_or_a_command_tells_which_node_leads() {
             "",
             &[&role, PASSES, KILL, "target = 'leader'"],
         );
-        project.prints("run s.toml", 0, &["1 fault"]);
+        project.prints("run s.toml", 0, &["faults       kill ×1"]);
         assert_has(&project.report("trace.txt"), &["kill begins: m2"]);
         assert_has(&project.report("index.html"), &["\"member\":2,\"role\":\"leader\""]);
     }
     let project =
         Project::new("leaderless", "faults = []", &[IDLE, "leader.line = 'never'", PASSES]);
-    project.prints("run s.toml", 0, &["not tested: the `leader` test of the role `node`"]);
+    project.prints("run s.toml", 0, &["not tested   the `leader` test of the role `node`"]);
 }
 
 #[test(needs(PTRACE))]
@@ -55,7 +55,7 @@ fn an_action_on_a_node_is_killed_at_its_limit() {
     let action = shell("[[action]]\nname = 'slow'\nrun = 'on'\nwithin = '100ms'", "exec sleep 9");
     let project =
         Project::new("slow-action", "", &[IDLE, &action, PASSES, "[[fault]]\nkind = 'slow'"]);
-    project.prints("run s.toml", 0, &["not tested: the action `slow`, which never worked"]);
+    project.prints("run s.toml", 0, &["not tested   the action `slow`, which never worked"]);
 }
 
 #[test(needs(PTRACE))]
@@ -65,7 +65,7 @@ fn a_restart_script_sees_the_disk_before_the_node_repairs_it() {
         let script = shell("[[script]]\nphase = 'restart'\non = 'node'\nname = 'fsck'", check);
         Project::new(name, "", &[&role, &script, KILL]).prints("run s.toml", code, parts);
     };
-    run("fsck-passes", "test -e dirty", 0, &["1 own check"]);
+    run("fsck-passes", "test -e dirty", 0, &["1 own check is satisfied"]);
     run(
         "fsck-fails",
         "ls; test ! -e dirty",

@@ -1,6 +1,6 @@
 //! The generator and the checker of a system file.
 
-use crate::project::{IDLE, Project, REPORT, shell};
+use crate::project::{IDLE, PASS, Project, REPORT, shell};
 use crate::support::{PTRACE, assert_has};
 
 /// Doubles each number, except 5.
@@ -22,7 +22,8 @@ fn project(name: &str, generator: &str, checker: &str) -> Project {
 #[test(needs(PTRACE), slow)]
 fn generated_operations_are_judged_shrunk_and_replayed() {
     let project = project("own", NUMBERS, NO_ODD_RESULT);
-    let parts = ["consistency: a double is odd", "double 5 → 11", "to 0 faults, 1 operation,"];
+    let parts =
+        ["BROKEN: consistency\n", "a double is odd", "double 5 → 11", "to 0 faults, 1 operation,"];
     project.prints("sweep s.toml --seeds 0..1", 1, &parts);
     project.prints(&format!("replay {REPORT}/smallest"), 1, &["a double is odd"]);
     let entries = [r#""type":"invoke","f":"double","value":5"#, r#""node":"m1","final":true"#];
@@ -33,7 +34,7 @@ fn generated_operations_are_judged_shrunk_and_replayed() {
 fn a_broken_generator_or_checker_leaves_no_verdict() {
     let passes = r#"echo '{"valid":true}'"#;
     for (name, generator, checker, code, part) in [
-        ("own-passes", NUMBERS, passes, 0, "1 run passed"),
+        ("own-passes", NUMBERS, passes, 0, PASS),
         ("own-short", "echo 1", passes, 4, "printed 1 lines, but its last argument asks for"),
         ("own-shape", "seq $2", passes, 4, "printed `1`: expected {\"VERB\": ARGUMENT}"),
         ("own-exit", "exit 2", passes, 4, "ended with exit status: 2"),

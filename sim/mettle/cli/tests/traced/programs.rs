@@ -1,6 +1,6 @@
 //! What whole programs need: their SDKs, process ids that repeat, and loops that end.
 
-use crate::project::{Project, run, shell};
+use crate::project::{PASS, Project, run, shell};
 use crate::support::{PTRACE, assert_has};
 
 const ROLE: &str = "[[role]]\ncommand = ['./program']\nready.line = 'up'\n";
@@ -73,7 +73,7 @@ fn a_long_loop_that_counts_while_it_waits_ends() {
     let main = r#"pthread_t other;
         pthread_create(&other, 0, finish, 0);
         while (!is_done) { turns++; __asm__ volatile(".fill 600, 1, 0x90"); }"#;
-    project("long-counting", definitions, main, &[]).prints("run s.toml", 0, &["1 run passed"]);
+    project("long-counting", definitions, main, &[]).prints("run s.toml", 0, &[PASS]);
 }
 
 #[test(needs(PTRACE), slow)]
@@ -82,7 +82,7 @@ fn a_loop_that_ends_by_its_count_is_not_preempted() {
     project("bounded", "", main, &[]).prints(
         "run s.toml --max-run-seconds 60",
         0,
-        &[": 1 s simulated"],
+        &["(1 node, 1."],
     );
 }
 
@@ -91,7 +91,7 @@ fn empty_polls_let_time_pass() {
     let main = "time_t end = time(0) + 2; long polls = 0;
         while (time(0) < end) polls += 1 + poll(0, 0, 0);
         assert(polls < 10000)";
-    project("polling", "", main, &[]).prints("run s.toml", 0, &["1 run passed"]);
+    project("polling", "", main, &[]).prints("run s.toml", 0, &[PASS]);
 }
 
 #[test(needs(PTRACE))]
@@ -113,7 +113,7 @@ fn a_wait_for_a_date_follows_a_step_of_the_clock() {
     let main = "pthread_t other; pthread_create(&other, 0, await_date, 0)";
     let fault = "[[fault]]\nkind = 'clock_step'\ntarget = 'm1'\nat = '100ms'\nfor = '500ms'\nby = '70s'\nway = 'ahead'";
     let project = project("date", definitions, main, &[fault]);
-    project.prints("run s.toml", 0, &["1 run passed"]);
+    project.prints("run s.toml", 0, &[PASS]);
     assert_has(&project.report("log.txt"), &["it is time"]);
 }
 

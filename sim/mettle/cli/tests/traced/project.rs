@@ -1,6 +1,7 @@
 //! A directory in which a test runs the command `mettle`.
 
 use std::path::PathBuf;
+use std::process::Command;
 
 use crate::support::assert_has;
 
@@ -21,11 +22,17 @@ impl Project {
         Project(directory)
     }
 
+    /// Returns `mettle` with these arguments, to be run in this directory.
+    pub(crate) fn command(&self, arguments: &str) -> Command {
+        let mut mettle = Command::new(env!("CARGO_BIN_EXE_mettle"));
+        mettle.env("XDG_CACHE_HOME", self.0.join("cache"));
+        mettle.args(arguments.split(' ')).current_dir(&self.0);
+        mettle
+    }
+
     /// Runs `mettle`, and returns its exit code and all that it has printed.
     pub(crate) fn output(&self, arguments: &str) -> (Option<i32>, String) {
-        let mut mettle = std::process::Command::new(env!("CARGO_BIN_EXE_mettle"));
-        mettle.env("XDG_CACHE_HOME", self.0.join("cache"));
-        let output = mettle.args(arguments.split(' ')).current_dir(&self.0).output().unwrap();
+        let output = self.command(arguments).output().unwrap();
         (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
     }
 
@@ -36,10 +43,18 @@ impl Project {
         assert_has(&text, parts);
     }
 
+    /// Runs `mettle`, whose standard output must be one JSON value.
+    #[track_caller]
+    pub(crate) fn json(&self, arguments: &str, code: i32) -> serde_json::Value {
+        let output = self.command(arguments).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        serde_json::from_slice(&output.stdout).unwrap()
+    }
+
     /// Builds `./program` from C.
     pub(crate) fn compile(&self, source: &str) {
         std::fs::write(self.0.join("program.c"), source).unwrap();
-        let mut cc = std::process::Command::new("cc");
+        let mut cc = Command::new("cc");
         cc.args(["-O1", "-g", "-pthread", "program.c", "-o", "program", "-ldl"]);
         assert!(cc.current_dir(&self.0).status().unwrap().success());
     }
@@ -50,6 +65,8 @@ impl Project {
 }
 
 pub(crate) const REPORT: &str = "target/simulations/s/seed-0";
+/// The start of the verdict of `run s.toml`, if it passes.
+pub(crate) const PASS: &str = "PASS  s  seed 0  (";
 
 /// Returns a table whose command is a shell script.
 pub(crate) fn shell(table: &str, script: &str) -> String {

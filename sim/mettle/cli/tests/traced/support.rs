@@ -13,6 +13,9 @@ pub(crate) const PTRACE: Need = Need {
     is_installed_by_ci: false,
 };
 
+/// The first line of the verdict for a panic.
+pub(crate) const PANIC: &str = "BROKEN: panic (no_panic)";
+
 fn can_trace() -> bool {
     #[cfg(target_arch = "x86_64")]
     return !matches!(mettle_ptrace::probe(), Err(mettle_ptrace::Error::NotPermitted(_)));
@@ -49,6 +52,14 @@ pub(crate) fn program(
 
 pub(crate) fn sleep_ms(ms: u64) {
     std::thread::sleep(Duration::from_millis(ms));
+}
+
+#[allow(clippy::disallowed_methods, reason = "it waits for real processes")]
+pub(crate) fn eventually(holds: impl Fn() -> bool) -> bool {
+    (0..2000).any(|_| {
+        std::thread::sleep(Duration::from_millis(10));
+        holds()
+    })
 }
 
 #[track_caller]

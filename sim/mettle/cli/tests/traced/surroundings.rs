@@ -6,8 +6,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, UNIX_EPOCH};
 
-use crate::project::{IDLE, Project, REPORT, shell};
-use crate::support::{PTRACE, assert_has};
+use crate::project::{IDLE, PASS, Project, REPORT, shell};
+use crate::support::{PTRACE, assert_has, eventually};
 
 const FINAL: &str = "[[script]]\nphase = 'final'";
 const SWEEP: &str = "sweep s.toml --seeds 0..2 --jobs 1 --shrink-seconds 0";
@@ -78,7 +78,7 @@ fn a_checkpoint_and_a_merge_refuse_another_program() {
     let other = copy(&project, "resumed-copy");
     other.prints(&shard(1), 0, &["1 run already done"]);
     other.prints(&shard(2), 0, &[]);
-    other.prints("merge 1 2", 0, &["2 pass"]);
+    other.prints("merge 1 2", 0, &["2 runs passed"]);
 
     write(&project, "check.sh", "true; true");
 
@@ -102,7 +102,7 @@ fn a_checkpoint_refuses_a_new_file_only_if_a_run_reads_it() {
 fn fresh_seeds_are_named_and_a_checkpoint_keeps_them() {
     let project = checked_by("fresh", "true");
     let sweep = format!("{SWEEP} --fresh --checkpoint kept");
-    project.prints(&sweep, 0, &["000002\n"]);
+    project.prints(&sweep, 0, &["000002)\n"]);
     project.prints(&sweep, 0, &["2 runs already done"]);
 }
 
@@ -119,9 +119,9 @@ fn a_report_runs_the_copy_that_it_is_in() {
         }
         fixed.prints(&format!("replay {REPORT}"), 1, &["same as recorded"]);
         write(&fixed, "check.sh", "true");
-        fixed.prints(&format!("replay {REPORT}"), 0, &["passes", "fixed/check.sh"]);
+        fixed.prints(&format!("replay {REPORT}"), 4, &["it now passes", "fixed/check.sh"]);
         fs::rename(fixed.0.join(REPORT), fixed.0.join("kept")).unwrap();
-        fixed.prints("replay kept", 0, &["passes"]);
+        fixed.prints("replay kept", 4, &["it now passes"]);
     }
     let unrelated = Project::new("unrelated", "", &[IDLE]);
     fs::rename(project.0.join(REPORT), unrelated.0.join("kept")).unwrap();
@@ -136,7 +136,7 @@ fn a_replay_sees_newer_files_only_if_the_program_has_changed() {
     write(&project, "fix.sh", "true");
     project.prints(&format!("replay {REPORT}"), 1, &["same as recorded", "does not see", "fix.sh"]);
     write(&project, "check.sh", ". /app/fix.sh");
-    project.prints(&format!("replay {REPORT}"), 0, &["passes"]);
+    project.prints(&format!("replay {REPORT} --force"), 0, &[PASS]);
 }
 
 #[test(needs(PTRACE))]
@@ -170,7 +170,7 @@ fn cached_bytecode_is_valid_in_a_run_only_if_it_really_is() {
     touch(&project.0.join("a.py"), 8);
     project.prints(&format!("replay {REPORT}"), 0, &["same as recorded"]);
     write(&project, "a.py", "fail");
-    project.prints(&format!("replay {REPORT}"), 1, &["these files differ", "a.py"]);
+    project.prints(&format!("replay {REPORT} --force"), 1, &["these files differ", "a.py"]);
 }
 
 #[test(needs(PTRACE), slow)]
@@ -239,14 +239,6 @@ fn descendants(id: u32) -> Vec<u32> {
 
 fn is_alive(id: u32) -> bool {
     fs::read_to_string(format!("/proc/{id}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
-}
-
-#[allow(clippy::disallowed_methods, reason = "it waits for real processes")]
-fn eventually(holds: impl Fn() -> bool) -> bool {
-    (0..2000).any(|_| {
-        std::thread::sleep(Duration::from_millis(10));
-        holds()
-    })
 }
 
 #[test(needs(PTRACE))]

@@ -1,6 +1,6 @@
 //! The command `mettle`, with shell scripts as servers and clients.
 
-use crate::project::{IDLE, Project, REPORT, run, shell};
+use crate::project::{IDLE, PASS, Project, REPORT, run, shell};
 use crate::support::{PTRACE, assert_has};
 
 /// Returns clients that answer each request with the rest of a JSON object.
@@ -16,7 +16,11 @@ fn clients(rest: &str) -> String {
 #[test(needs(PTRACE))]
 fn a_history_is_checked_and_its_failure_is_shrunk_and_replayed() {
     let project = Project::new("history", "faults = []", &[IDLE, &clients(r#""ok":null"#)]);
-    project.prints("sweep s.toml --seeds 0..1", 1, &["seed 0 fails: linearizability", "shrunk"]);
+    project.prints(
+        "sweep s.toml --seeds 0..1 --shrink-seconds 3",
+        1,
+        &["BROKEN: lost write (linearizability)  s  seed 0  ", "/smallest/index.html"],
+    );
     project.prints(&format!("replay {REPORT}"), 1, &["linearizability"]);
 }
 
@@ -24,8 +28,8 @@ fn a_history_is_checked_and_its_failure_is_shrunk_and_replayed() {
 fn shards_resume_and_merge_and_a_second_night_has_seen_the_failure() {
     let project = Project::new("nights", "faults = []", &[IDLE, &clients(r#""ok":null"#)]);
     let sweep = "sweep s.toml --seeds 0..4 --shrink-seconds 0";
-    project.prints(&format!("{sweep} --shard 1/2 --checkpoint 1"), 1, &["seed 0 fails"]);
-    project.prints("merge 1", 1, &["shard 1/2 stopped by --max-failures 1", "2/2 is missing"]);
+    project.prints(&format!("{sweep} --shard 1/2 --checkpoint 1"), 1, &["first with seed 0"]);
+    project.prints("merge 1", 1, &["shard 1/2 stopped at the first failure", "2/2 is missing"]);
     project.prints(
         &format!("{sweep} --shard 1/2 --checkpoint 1 --keep-going"),
         1,
@@ -36,7 +40,7 @@ fn shards_resume_and_merge_and_a_second_night_has_seen_the_failure() {
         1,
         &["\"runs\":2"],
     );
-    let merged = ["4 runs: 0 pass", "mettle run s.toml --seed 0", "NEW: "];
+    let merged = ["4 of 4 runs did not pass", "mettle run s.toml --seed 0", "NEW: "];
     project.prints("merge 1 2 --junit all.xml --nightly nights", 1, &merged);
     assert_has(&std::fs::read_to_string(project.0.join("all.xml")).unwrap(), &["tests=\"4\""]);
     project.prints(&format!("{sweep} --fresh --nightly nights"), 1, &["seen before: "]);
@@ -49,7 +53,11 @@ fn a_malformed_answer_is_quoted() {
 
 #[test(needs(PTRACE))]
 fn an_impossible_value_is_a_violation() {
-    let parts = ["linearizability: a reply is impossible", "returned -5, but must return a value"];
+    let parts = [
+        "BROKEN: linearizability\n",
+        "a reply is impossible",
+        "returned -5, but must return a value",
+    ];
     run("negative", &[IDLE, &clients(r#""ok":-5"#)], 1, &parts);
 }
 
@@ -89,7 +97,14 @@ fn a_sweep_whose_faults_tested_nothing_does_not_pass() {
     let sweep = |faults: &str, code, parts: &[&str]| {
         project.prints(format!("sweep s.toml --seeds 0..3 {faults}").trim_end(), code, parts);
     };
-    sweep("", 0, &["not drawn: network faults, delays", "`--faults all`"]);
+    sweep(
+        "",
+        0,
+        &[
+            "not drawn    network faults such as partition, process faults such as pause",
+            "`--faults all`",
+        ],
+    );
     sweep("--faults sync_error", 3, &["none had an effect", "no file under /data"]);
     sweep("--faults partition", 3, &["no run planned a fault"]);
     sweep("--faults kil", 4, &["did you mean `kill`?"]);
@@ -184,7 +199,11 @@ fn endless_files_name_their_node() {
 fn a_sweep_without_seeds_runs_for_a_minute_and_prints_their_range() {
     let script = shell("[[script]]\nphase = 'final'", "true");
     let project = Project::new("minute", "faults = []", &[IDLE, &script]);
-    project.prints("sweep s.toml --jobs 1", 0, &["for a minute, at least 10", "\nseeds 0.."]);
+    project.prints(
+        "sweep s.toml --jobs 1",
+        0,
+        &["for a minute, at least 10", "passed  (seeds 0.."],
+    );
 }
 
 #[test(needs(PTRACE))]
@@ -193,7 +212,7 @@ fn a_script_passes_by_its_exit_code() {
         let script = shell(&format!("[[script]]\nphase = '{phase}'"), "echo oops; exit 3");
         run(phase, &[IDLE, &script], code, &["exited with code 3", "oops"]);
     }
-    run("passing", &[IDLE, &shell("[[script]]\nphase = 'final'", "true")], 0, &["1 run passed"]);
+    run("passing", &[IDLE, &shell("[[script]]\nphase = 'final'", "true")], 0, &[PASS]);
 }
 
 #[test(needs(PTRACE))]

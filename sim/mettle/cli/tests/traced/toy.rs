@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::project::Project;
+use crate::project::{PASS, Project};
 use crate::support::PTRACE;
 
 const MODELS: [&str; 11] = [
@@ -134,7 +134,7 @@ fn a_lock_must_be_granted_after_the_faults() {
     project.prints(
         &sweep(1, "lock", "none"),
         0,
-        &["0 changes of leader", "not tested: a failover"],
+        &["not tested   a failover, because the leader never changed"],
     );
     project.prints("run s.toml --set model=lock --set flaw=starves", 2, &["never granted"]);
 }
@@ -143,7 +143,7 @@ fn a_lock_must_be_granted_after_the_faults() {
 fn a_follower_may_fail_all_dequeues_and_hides_no_loss() {
     let project = toy("toy-followers");
     let run = "run s.toml --set only=ONLY_LEADER --set model=queue";
-    project.prints(run, 0, &["1 run passed"]);
+    project.prints(run, 0, &[PASS]);
     project.prints(&format!("{run} --set flaw=forgets"), 1, &["lost"]);
 }
 

@@ -30,14 +30,10 @@ fn each_bucket_keeps_one_report() {
     assert_eq!(reports.collect::<Vec<_>>(), [false, false, true, true, true]);
     let groups = buckets.groups();
     assert_eq!(groups.iter().map(|group| group.count).collect::<Vec<_>>(), [3, 1, 1]);
+    let text = views(&groups, "mettle")[0].to_string();
     assert_eq!(
-        entries(&groups, |_| String::new())[0],
-        "\nerror  4 runs  harness: stuck: no event in 10 s\n\
-         \x20 faults     kill\n\
-         \x20 first      test/x seed 4\n\
-         \x20 reason     stuck: no event in 10 s\n\
-         \x20 report     reports/4/index.html\n\
-         \x20 reproduce  cargo sim run x --seed 4"
+        text,
+        "ERROR  test/x  seed 4\n  stuck: no event in 10 s\n\n  next         cargo sim run x --seed 4"
     );
     let object = serde_json::to_value(&groups[0]).unwrap();
     assert_eq!((&object["checker"], &object["first"]["seed"]), (&"harness".into(), &4.into()));
@@ -71,5 +67,5 @@ fn a_sweep_keeps_sixty_reports_and_counts_the_rest() {
     }
     assert_eq!(groups.iter().filter_map(Group::to_shrink).count(), 60);
     let line = unreported(&groups).unwrap();
-    assert!(line.starts_with("no report for 2 failure groups below"), "{line}");
+    assert!(line.starts_with("no report for 2 failure groups:"), "{line}");
 }

@@ -181,7 +181,7 @@ fn run_and_check(
 
     let worked = verdict::worked(run);
     let unwritten = args.report.as_ref().and_then(|report| {
-        let defaults = || Commands { again: verdict.repro(), ..Commands::default() };
+        let defaults = Commands::default;
         let commands = args.commands.clone().unwrap_or_else(defaults);
         report_crash(report, &outcome.timeline, &verdict);
         // The verdict is valid even if the report cannot be written.

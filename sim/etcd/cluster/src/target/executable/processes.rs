@@ -78,8 +78,8 @@ pub(crate) fn check_support() -> io::Result<bool> {
 
 /// Gives the disks a file system. No clone of the environment may exist yet.
 pub(crate) fn mount(chosen: &Programs, environment: &mut Environment) {
-    let is_strict = chosen.strict_posix || chosen.are_one_mettled();
-    let profile = if is_strict { Profile::Unordered } else { Profile::Journalled };
+    let usual = if chosen.are_one_mettled() { Profile::Unordered } else { Profile::Journalled };
+    let profile = chosen.file_system().unwrap_or(usual);
     LAYOUT.get_or_init(|| Layout::of(chosen).expect("the run was admitted"));
     let classify = |path: &str| layout().classify(path);
     environment.disk = environment.disk.clone().with_file_system(profile, classify);
@@ -320,7 +320,10 @@ impl State {
             .environment
             .disk
             .view_durable(member, |disk| !disk.files(layout().wal_directory()).is_empty());
-        let mut is_installing = self.chosen.strict_posix && release.is_some() && !has_wal;
+        let mut is_installing =
+            self.chosen.file_system().is_some_and(|it| it != Profile::Journalled)
+                && release.is_some()
+                && !has_wal;
         let command = command::member(self.chosen, program, boot)?
             .on_line(move |line| {
                 if let Some(setting) = settings::ignored(line, release, &spec) {

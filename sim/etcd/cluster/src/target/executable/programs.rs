@@ -1,5 +1,6 @@
 //! The programs that the user chose as the server, and what their flags imply.
 
+use mettle_world::disk::Profile;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
@@ -33,9 +34,14 @@ pub struct Programs {
     /// Give every member this file, as /etc/server/NAME; can be repeated
     #[arg(long, value_name = "PATH", requires = "server")]
     pub(crate) server_file: Vec<PathBuf>,
-    /// Keep only what POSIX promises through a power loss, instead of what ext4 does
-    #[arg(long, requires = "server")]
-    pub(crate) strict_posix: bool,
+    /// What a power loss keeps: journalled (as ext4 does), posix or unordered [default: journalled]
+    #[arg(long, value_name = "PROFILE", requires = "server", value_parser = mettle_sweep::flags::file_system)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) file_system: Option<Profile>,
+    /// How the reports of 34267410 say `unordered`.
+    #[arg(skip)]
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) strict_posix: bool,
     /// Hold no thread, even if the scenario has `hold_threads`
     #[arg(long, requires = "server")]
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -86,9 +92,17 @@ impl Programs {
         paths
             .chain(flags)
             .chain(variables)
-            .chain(self.strict_posix.then(|| "--strict-posix".into()))
+            .chain(
+                self.file_system()
+                    .map(|profile| mettle_sweep::flags::file_system_option(profile).into()),
+            )
             .chain(self.no_holds.then(|| "--no-holds".into()))
             .collect()
+    }
+
+    /// Returns the file system that the user has chosen.
+    pub(crate) fn file_system(&self) -> Option<Profile> {
+        self.file_system.or(self.strict_posix.then_some(Profile::Unordered))
     }
 
     /// Returns the file name of the first program.
@@ -197,7 +211,7 @@ mod tests {
 
     #[test]
     fn the_arguments_repeat_the_choice() {
-        let words = "--server a --server b --swap-server c --server-file k --server-flag=--peer-auto-tls --server-env=A=b --strict-posix";
+        let words = "--server a --server b --swap-server c --server-file k --server-flag=--peer-auto-tls --server-env=A=b --file-system=unordered";
         let command = Programs::augment_args(clap::Command::new("sim").no_binary_name(true));
         let chosen =
             Programs::from_arg_matches(&command.get_matches_from(words.split(' '))).unwrap();

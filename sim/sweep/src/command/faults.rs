@@ -7,26 +7,22 @@ use mettle_checker::display::folded;
 use mettle_scenarios::fault::{self, Kind, page};
 use mettle_scenarios::invocation::adapt;
 
-use crate::args::FaultsArgs;
-use crate::console::{self, Console};
-use crate::error::HarnessError;
+use crate::console;
 
 /// Column at which a fault's description starts.
 const ABOUT: usize = 21;
 
-/// Prints one fault with its keys, or all faults: a short list on a terminal, and Markdown otherwise.
-pub(crate) fn faults(args: &FaultsArgs, console: Console) -> Result<u8, HarnessError> {
+/// Describes one fault with its keys, or all faults: as a short list on a terminal, and as Markdown otherwise.
+pub fn text(kind: Option<&str>) -> Result<String, String> {
     let width = console::width();
-    let page = match &args.fault {
-        Some(word) => match fault::named(word) {
-            Some((_, kind)) => one(kind, width),
-            None => return Err(HarnessError::unknown_fault(word)),
-        },
+    Ok(match kind {
+        Some(word) => {
+            let kinds = fault::list::kinds(word)?.into_iter().filter_map(fault::named);
+            kinds.map(|(_, kind)| one(kind, width)).collect::<Vec<_>>().join("\n")
+        }
         None if std::io::stdout().is_terminal() => all(width),
         None => adapt(&page()),
-    };
-    console.text(page.trim_end());
-    Ok(0)
+    })
 }
 
 fn all(width: usize) -> String {
@@ -37,9 +33,12 @@ fn all(width: usize) -> String {
             let _ = writeln!(text, "{}", family.name);
             family_before = family.name;
         }
-        row(&mut text, kind.word, kind.about, width);
+        let mark = if fault::list::applies_to_any_system(kind) { "" } else { " *" };
+        row(&mut text, &format!("{}{mark}", kind.word), kind.about, width);
     }
-    text + &adapt("\nKeys of one fault: cargo sim faults NAME. Full table: cargo sim faults | less")
+    text + &adapt(
+        "\n* only for mettled and etcd\nKeys of one fault: cargo sim faults NAME. Full table: cargo sim faults | less",
+    )
 }
 
 /// Formats a fault as a `[[fault]]` table with every key at its default, followed by its description.

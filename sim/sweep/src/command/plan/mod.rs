@@ -11,36 +11,21 @@ use mettle_scenarios::tape::{Step, Tape, Watch};
 use mettle_scenarios::time::{MILLISECOND, written};
 use serde_json::Value;
 
-use super::load::{one_scenario, warn_of_retired};
-use super::sweep::count;
-use crate::args::PlanArgs;
-use crate::console::Console;
-use crate::error::HarnessError;
-use crate::parent::Program;
-use crate::planner;
+use crate::count;
 
 /// Maximum number of operations and watches to list.
-const LISTED_MOST: usize = 20;
+pub const LISTED_MOST: usize = 20;
 
-/// Prints the plan's faults and its scripted operations and watches. With `--json`, prints the full plan in the form
-/// that `run` accepts.
-pub(crate) fn plan(
-    args: &PlanArgs,
-    program: Program,
-    console: Console,
-) -> Result<u8, HarnessError> {
-    let (_, scenario) = one_scenario(&args.scenario)?;
-    warn_of_retired(args.plant.iter().map(|plant| plant.bug));
-    let plan = program.plan(&scenario, args.seed, &args.plant);
-    let page = if args.json { plan.print() } else { page(&plan) };
-    console.text(page.trim_end());
-    Ok(0)
+/// Lists the plan's faults and its first operations and watches. With `is_json`, returns the full plan as `run` takes it.
+pub fn text(plan: &Plan, is_json: bool) -> String {
+    if is_json { plan.print() } else { page(plan) }
 }
 
-fn page(plan: &Plan) -> String {
+/// Lists the plan for a reader.
+pub fn page(plan: &Plan) -> String {
     let seconds = plan.duration_ns as f64 / 1e9;
     let (members, clients) =
-        (count(plan.members.into(), "member"), count(plan.traffic.clients, "client"));
+        (count(plan.members.into(), "node"), count(plan.traffic.clients, "client"));
     let mut page =
         format!("{}  seed {}  {members}, {clients}, {seconds:.0} s\n", plan.scenario, plan.seed);
     let mut above = None;
@@ -56,7 +41,7 @@ fn page(plan: &Plan) -> String {
         let _ = writeln!(page, "  {when:>13}  {}", what(planned, apart));
         above = Some(planned.id);
     }
-    let tests = planner::directed_tests(plan);
+    let tests = mettle_plans::planner::directed_tests(plan);
     for test in &tests {
         let _ = writeln!(page, "  {:>13}  directed test {}", "afterwards", test.name());
     }
@@ -72,7 +57,8 @@ fn page(plan: &Plan) -> String {
 /// Formats the first operations and watches in time order, followed by a count of the rest.
 fn listed(tape: &Tape) -> String {
     let steps = tape.steps.iter().map(|Step { name, member, at_ns, op, request, .. }| {
-        (*at_ns, format!("operation {name} at m{member}: {op} {request}"))
+        let place = if *member == 0 { String::new() } else { format!(" at m{member}") };
+        (*at_ns, format!("operation {name}{place}: {op} {request}"))
     });
     let watches = tape.watches.iter().map(|Watch { watcher, member, at_ns, watch, .. }| {
         (*at_ns, format!("watcher {watcher} at m{member}: {watch}"))
@@ -137,6 +123,3 @@ fn settings(fault: &Fault) -> Vec<String> {
 fn rounded(ns: u64) -> String {
     written(ns.next_multiple_of(MILLISECOND))
 }
-
-#[cfg(test)]
-mod tests;

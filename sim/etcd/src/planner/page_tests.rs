@@ -2,8 +2,8 @@
 
 use mettle_scenarios::parse;
 
-use super::{LISTED_MOST, page};
 use crate::planner;
+use mettle_sweep::command::plan::{LISTED_MOST, page};
 
 /// Returns the output lines below the heading, for a scenario with these TOML tables.
 fn lines(tables: &str) -> Vec<String> {
