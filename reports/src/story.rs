@@ -29,6 +29,8 @@ pub struct Operation<'a> {
     pub id: u64,
     /// When it was called (ns).
     pub call_ns: u64,
+    /// When it returned, if it did (ns).
+    pub return_ns: Option<u64>,
     /// Whether it is a request of the workload, and not a response or one of the harness's own.
     pub is_request: bool,
     /// Formats it as one line.
@@ -41,6 +43,7 @@ pub fn operations(records: &[Record], traffic_ns: u64) -> Vec<Operation<'_>> {
     let all = records.iter().map(|record| Operation {
         id: record.id,
         call_ns: record.call_ns,
+        return_ns: record.return_ns,
         is_request: record.call_ns < traffic_ns && is_request(record.request.op()),
         words: Box::new(move || operation(record)),
     });
@@ -95,11 +98,22 @@ pub fn course(
             format!("(from here on, the page has {})", omitted.join(" and ")),
         ));
     }
-    events.extend(shown.iter().map(|it| TimelineEvent {
-        at_ns: it.call_ns,
-        words: (it.words)(),
-        record: Some(it.id),
-    }));
+    let describe = |it: &&Operation<'_>| {
+        // Otherwise its result would seem to precede a fault or an election that it has waited for.
+        let is_overtaken =
+            |end: &u64| events.iter().any(|event| (it.call_ns..*end).contains(&event.at_ns));
+        let end = it
+            .return_ns
+            .filter(is_overtaken)
+            .map(|end| format!(" (returned at {})", display::time(end)));
+        TimelineEvent {
+            at_ns: it.call_ns,
+            words: (it.words)() + &end.unwrap_or_default(),
+            record: Some(it.id),
+        }
+    };
+    let mut operations: Vec<TimelineEvent> = shown.iter().map(describe).collect();
+    events.append(&mut operations);
     events.sort_by_key(|event| event.at_ns);
     events
 }
@@ -184,6 +198,7 @@ mod tests {
         let operation = |id| Operation {
             id,
             call_ns: 100 + id,
+            return_ns: None,
             is_request: true,
             words: Box::new(move || format!("#{id}")),
         };

@@ -26,7 +26,7 @@ fn a_pass_says_what_was_proved_under_which_faults_and_what_was_not_tested() {
         skipped: 1,
     });
     verdict.notes.push(not_checked());
-    expect![[r#"
+    expect![[r"
         PASS  faults/leader-partition  seed 7  (3 nodes, 64.2 s simulated)
           safety       1204 operations are linearizable
           operations   1204 ok (4 of them NOT checked), 3 failed, 17 of unknown outcome
@@ -35,7 +35,7 @@ fn a_pass_says_what_was_proved_under_which_faults_and_what_was_not_tested() {
           not tested   watches, leases, permissions, locks, availability, raft, storage, membership, recovery, a change of leader
           not checked  12.0 s to 14.5 s: two epochs
           hash         3f2a9c0d5e6b71844aa0192837465bcd
-          report       report/index.html"#]].assert_eq(&text(&verdict, None));
+          report       report/index.html"]].assert_eq(&text(&verdict, None));
 
     verdict.seen.extend([(AVAILABILITY_REQUESTS.to_owned(), 7), (LEADER_CHANGES.to_owned(), 1)]);
     let busy = text(&verdict, None);
@@ -59,7 +59,7 @@ fn a_failure_leads_with_what_a_client_saw_and_every_command_follows_that() {
     verdict.other_courses.insert("linearizability".to_owned(), std::mem::take(&mut verdict.course));
     verdict.notes.push(not_checked());
     verdict.conclude();
-    expect![[r#"
+    expect![[r"
         BROKEN: stale read (linearizability, after observe.committed_early)
           faults/leader-partition  seed 7  planted C3 R2@m1  (3 nodes, 64.2 s simulated)
 
@@ -74,7 +74,7 @@ fn a_failure_leads_with_what_a_client_saw_and_every_command_follows_that() {
           not checked  12.0 s to 14.5 s: two epochs
           report       report/index.html
           reproduce    mettle replay target/simulations/x/seed-7
-          next         mettle shrink target/simulations/x/seed-7"#]].assert_eq(&text(&verdict, None));
+          next         mettle shrink target/simulations/x/seed-7"]].assert_eq(&text(&verdict, None));
     let other = text(&verdict, Some("converge"));
     assert!(
         other.contains("index.html#finding=converge") && other.ends_with("seed-7 --check converge"),

@@ -35,6 +35,7 @@ pub(crate) fn lead_up(
     let operations = rows.iter().map(|row| Operation {
         id: row.id,
         call_ns: row.call,
+        return_ns: row.returned,
         is_request: true,
         words: Box::new(move || line(row)),
     });

@@ -170,13 +170,17 @@ impl Summary {
         }));
         view.rows.extend(self.servers.iter().map(|server| ("server", server.clone())));
         view.rows.extend(rows.into_iter().filter_map(|(label, text)| Some((label, text?))));
-        view.rows.extend(
-            remarks.rows.iter().cloned().chain(self.coverage.rows()).chain(self.known.rows()),
-        );
+        // Beside a failure, the gaps in the checks matter less.
+        let (gaps, others): (Vec<Row>, Vec<Row>) = self
+            .coverage
+            .rows()
+            .into_iter()
+            .partition(|(label, _)| *label == "not checked" && self.pass < self.runs);
+        view.rows.extend(remarks.rows.iter().cloned().chain(others).chain(self.known.rows()));
         view.rows.extend(self.known_exposure.lines().into_iter().map(|line| ("known", line)));
         view.rows.extend(unreported(&self.buckets).map(|line| ("note", line)));
 
-        view.more_rows = self.more_rows(remarks);
+        view.more_rows = [gaps, self.more_rows(remarks)].concat();
         view
     }
 

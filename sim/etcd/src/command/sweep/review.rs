@@ -96,7 +96,10 @@ impl Review for Reviewer {
             listed("required coverage is missing", &missing).map(Objection::Unknown),
             listed("faults that never had an effect", &faults_without_effect).map(Objection::Error),
         ];
-        let requests = summary.seen.get(AVAILABILITY_REQUESTS).filter(|requests| **requests > 0);
+        let requests = summary
+            .seen
+            .get(AVAILABILITY_REQUESTS)
+            .filter(|_| !not_tested.contains(&"availability"));
         let rows = [
             ("server", self.program.executables.map(repro::flags)),
             (
