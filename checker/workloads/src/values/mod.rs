@@ -92,8 +92,10 @@ fn check_shown(key: &Key, flaws: &mut Flaws) {
         for index in values {
             let Written { name, write, .. } = &key.values[*index];
             if latest_reads[*index].replace(id) == Some(id) {
-                flaws
-                    .add(Flaw::Duplicated, name, || (format!("#{id} read {name} twice"), vec![id]));
+                flaws.add(Flaw::Duplicated, name, || {
+                    let evidence = [id].into_iter().chain(write.map(|it| it.id));
+                    (format!("#{id} read {name} twice"), evidence.collect())
+                });
             }
             if !write.is_some_and(|write| write.may_precede(span.end)) {
                 flaws.add(Flaw::NeverWritten, name, || match write {

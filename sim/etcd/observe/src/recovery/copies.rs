@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+use mettle_checker::display::time;
 use mettle_platform::hook::StorageEvent;
 use mettle_scenarios::checks::{self, Cases};
 use mettle_world::disk::{FileClass, Keep, PowerLoss};
@@ -168,7 +169,9 @@ impl Copies {
         let (disk, cases) = (Arc::new(MemoryDisk::new(files)), &mut self.cases);
         let restart = Restart { disk, recovery, owner: *owner, log, state, cases };
         self.violation = restart.check(extent).err().map(|(check, reason)| {
-            (check, format!("after a power loss at this moment ({name}), {member} {reason}"))
+            let copy =
+                format!("a copy of its disk as a power loss at {} would leave it", time(at_ns));
+            (check, format!("{member} was started in a trial from {copy} ({name}): it {reason}"))
         });
     }
 }
