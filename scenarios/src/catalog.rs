@@ -22,9 +22,11 @@ pub fn below(folder: &Path) -> Result<Vec<PathBuf>, LoadError> {
 /// Returns whether a search of a directory skips this entry: it is hidden, or has a crate's sources, builds or reports.
 pub fn is_passed_over(path: &Path) -> bool {
     let is_of_crate = || path.with_file_name("Cargo.toml").exists();
+    // Earlier releases stored their reports in `target/reports`.
+    let has_reports = || ["simulations", "reports"].iter().any(|name| path.join(name).is_dir());
     path.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'))
         || path.ends_with("src") && is_of_crate()
-        || path.ends_with("target") && (is_of_crate() || path.join("reports").is_dir())
+        || path.ends_with("target") && (is_of_crate() || has_reports())
 }
 
 fn walk(folder: &Path, files: &mut Vec<PathBuf>) -> Result<(), LoadError> {

@@ -43,7 +43,7 @@ pub(crate) struct RealArgs {
     /// Print one JSON object per run on stdout, and all other output on stderr
     #[arg(long)]
     pub(crate) json: bool,
-    /// Report directory [default: target/reports/real-SCENARIO-SEED]
+    /// Report directory [default: target/simulations/SCENARIO/real-seed-N]
     #[arg(long, value_name = "DIR")]
     pub(crate) report_dir: Option<PathBuf>,
     #[command(flatten)]

@@ -11,7 +11,7 @@ const SUGGESTIONS_MAX: usize = 3;
 pub(super) fn remedy(path: &Path) -> String {
     match similar(path).filter(|directories| !directories.is_empty()) {
         Some(directories) => format!("did you mean {}?", directories.join(" or ")),
-        None => "name a directory under target/reports".to_owned(),
+        None => "name a directory under target/simulations".to_owned(),
     }
 }
 
@@ -55,6 +55,6 @@ mod tests {
         };
         assert_eq!(remedy("faults-x-1/plan.json"), "did you mean faults-x-1-C1 or faults-x-1-R2?");
         assert_eq!(remedy("smoke-y-8"), "did you mean smoke-y-7?");
-        assert_eq!(remedy("nothing/plan.json"), "name a directory under target/reports");
+        assert_eq!(remedy("nothing/plan.json"), "name a directory under target/simulations");
     }
 }
