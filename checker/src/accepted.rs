@@ -23,8 +23,7 @@ impl<'a> Accepted<'a> {
 
     /// Returns whether the caller accepts `violation`, and keeps it if so. Several passes may find the same one.
     pub(crate) fn accepts(&self, violation: &Violation) -> bool {
-        let mut violation = violation.clone();
-        crate::anomaly::name(violation.checker, &mut violation.reason);
+        let violation = crate::anomaly::with_default(violation.clone());
         if self.violations.borrow().contains(&violation) {
             return true;
         }

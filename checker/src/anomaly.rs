@@ -1,5 +1,7 @@
 //! The anomaly names that prefix violation messages, as in `stale read: get /a by c2 began …`.
 
+use crate::Violation;
+
 /// An acknowledged write is missing from a later state.
 pub const LOST_WRITE: &str = "lost write";
 /// A read returned a state that had been replaced before the read began.
@@ -23,7 +25,7 @@ pub(crate) const WRONG_EVENT: &str = "wrong event";
 /// The operations have no valid order, and no more specific name applies.
 pub const NOT_LINEARIZABLE: &str = "not linearizable";
 
-/// Each check's default anomaly name, for messages that do not start with one.
+/// Each check's default anomaly name.
 const OF_CHECK: [(&str, &str); 23] = [
     ("header", "wrong header"),
     ("refusal", WRONG_ERROR),
@@ -53,7 +55,8 @@ const OF_CHECK: [(&str, &str); 23] = [
 /// Maximum number of words in an anomaly name.
 const WORDS_MAX: usize = 3;
 
-/// Splits a message into its anomaly name (a few lowercase words before a colon), if any, and the rest.
+/// Splits a message into its anomaly name (a few lowercase words before a colon), if any, and the rest. It is for
+/// text that has no field for the name: the reports of earlier releases, and the lists of known failures.
 pub fn split(reason: &str) -> (Option<&str>, &str) {
     let is_name = |name: &str| {
         name.split(' ').count() <= WORDS_MAX
@@ -65,11 +68,11 @@ pub fn split(reason: &str) -> (Option<&str>, &str) {
     }
 }
 
-/// Prefixes `reason` with the check's default anomaly name, unless it already starts with a name.
-pub(crate) fn name(check: &str, reason: &mut String) {
-    let default = OF_CHECK.iter().find(|(known, _)| *known == check);
-    if let (None, Some((_, name))) = (split(reason).0, default) {
-        *reason = format!("{name}: {reason}");
+/// Gives a violation without a name the default of its check.
+pub(crate) fn with_default(violation: Violation) -> Violation {
+    match OF_CHECK.iter().find(|(check, _)| *check == violation.checker) {
+        Some((_, name)) => violation.named(name),
+        None => violation,
     }
 }
 
@@ -78,13 +81,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_check_has_a_name_that_can_be_split_off() {
-        for check in crate::CHECKERS {
-            let mut reason = "put /a=1 by c1 was answered: twice".to_owned();
-            name(check, &mut reason);
-            let (found, rest) = split(&reason);
-            assert!(found.is_some(), "{check}");
-            assert_eq!(rest, "put /a=1 by c1 was answered: twice");
+    fn every_check_has_a_default_name() {
+        for checker in crate::CHECKERS {
+            let reason = "wrong: twice".to_owned();
+            let named = with_default(Violation {
+                checker,
+                anomaly: None,
+                reason,
+                evidence: Vec::new(),
+                revision: None,
+            });
+            assert_eq!(split(&named.reason), (named.anomaly, "wrong: twice"), "{checker}");
+            assert_eq!(with_default(named.clone()), named);
         }
     }
 }

@@ -277,7 +277,7 @@ impl CheckInputs<'_> {
                 verdict = self.search(store, verdict);
             }
             // Any response with a high revision shows that a write is missing, but not which.
-            Verdict::Broken(it) if it.reason.starts_with(anomaly::PHANTOM_WRITE) => {
+            Verdict::Broken(it) if it.anomaly == Some(anomaly::PHANTOM_WRITE) => {
                 found.suspect = Some(LINEARIZABILITY);
             }
             _ => {}
@@ -447,7 +447,7 @@ fn count(history: &History) -> Figures {
 pub(crate) fn conclude(mut checks: Vec<Check>, figures: Figures) -> Report {
     for check in &mut checks {
         if let Verdict::Broken(violation) = &mut check.verdict {
-            anomaly::name(violation.checker, &mut violation.reason);
+            *violation = anomaly::with_default(violation.clone());
         }
     }
     let broken = checks.iter().find(|check| matches!(check.verdict, Verdict::Broken(_)));

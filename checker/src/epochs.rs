@@ -9,6 +9,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::anomaly::{LOST_WRITE, SPLIT_BRAIN};
 use crate::history::{Blob, Record, Request, RequestOp, Response, ResponseOp};
 use crate::verdict::{Check, Figures, Report, Verdict};
 use serde::{Deserialize, Serialize};
@@ -123,9 +124,9 @@ impl<'h> Epochs<'h> {
         let Record { id, member, call_ns, .. } = *seen.record;
         if let Some(own) = seen.own.filter(|own| seen.writes.last() != Some(own)) {
             let reason = format!(
-                "lost write: m{member} acknowledged {own} with a response that belongs to another request"
+                "m{member} acknowledged {own} with a response that belongs to another request"
             );
-            return Err(Verdict::broken(DURABLE, reason, vec![id]));
+            return Err(Verdict::anomaly(DURABLE, LOST_WRITE, reason, vec![id]));
         }
         // The original epoch needs no reset, even if a reset precedes its first response.
         if self.all.is_empty() {
@@ -212,21 +213,20 @@ impl<'h> Epochs<'h> {
         let (Record { id, member, .. }, cluster) = (seen.record, seen.cluster);
         if let Some((_, later)) = ended.and_then(|place| self.all[place].ended) {
             let reason = format!(
-                "split brain: m{member} still serves the state of cluster {cluster:x} from before an operator reset"
+                "m{member} still serves the state of cluster {cluster:x} from before an operator reset"
             );
-            return Verdict::broken(SINGLE, reason, vec![*id, later]);
+            return Verdict::anomaly(SINGLE, SPLIT_BRAIN, reason, vec![*id, later]);
         }
         let Some((write, record)) = self.latest(cluster).and_then(|epoch| epoch.missing(seen))
         else {
-            let reason = format!(
-                "split brain: m{member} serves cluster {cluster:x}, which no operator action created"
-            );
-            return Verdict::broken(SINGLE, reason, vec![*id]);
+            let reason =
+                format!("m{member} serves cluster {cluster:x}, which no operator action created");
+            return Verdict::anomaly(SINGLE, SPLIT_BRAIN, reason, vec![*id]);
         };
         let count = seen.writes.len();
         let reason = format!(
-            "lost write: m{member} returned {count} keys without {write}, and no operator action removed that key"
+            "m{member} returned {count} keys without {write}, and no operator action removed that key"
         );
-        Verdict::broken(DURABLE, reason, vec![*id, record])
+        Verdict::anomaly(DURABLE, LOST_WRITE, reason, vec![*id, record])
     }
 }

@@ -173,7 +173,7 @@ impl Minimizer<'_> {
         }
         kept.retain(|id| !evidence.contains(id));
         evidence.append(&mut kept);
-        Violation { checker: LINEARIZABILITY, reason, evidence, revision: last.revision }
+        Violation { checker: LINEARIZABILITY, reason, evidence, ..last }
     }
 }
 

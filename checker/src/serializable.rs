@@ -17,7 +17,13 @@ pub(crate) fn serializable(ops: &Ops<'_>, store: &Store, up_to: i64) -> Verdict 
         let broken = |reason: String, mut evidence: Vec<u64>| {
             evidence.insert(0, record.id);
             let revision = Some(*revision);
-            Verdict::Broken(Violation { checker: SERIALIZABLE, reason, evidence, revision })
+            Verdict::Broken(Violation {
+                checker: SERIALIZABLE,
+                anomaly: None,
+                reason,
+                evidence,
+                revision,
+            })
         };
         if *revision < 1 || *revision > store.revision() {
             let reason = format!(

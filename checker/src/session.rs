@@ -93,7 +93,7 @@ fn goes_back(answers: &[(&Record, i64)]) -> Option<Violation> {
         );
         let evidence = vec![later.0.id, earlier.0.id];
         let revision = Some(later.1);
-        return Some(Violation { checker: SESSION, reason, evidence, revision });
+        return Some(Violation { checker: SESSION, anomaly: None, reason, evidence, revision });
     }
     None
 }

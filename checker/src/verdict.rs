@@ -44,6 +44,9 @@ pub enum Verdict {
 pub struct Violation {
     /// The name of the check that found the violation, as in [`GUARANTEES`](crate::GUARANTEES).
     pub checker: &'static str,
+    /// The kind of violation, such as `lost write`. In a report, `reason` also begins with it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub anomaly: Option<&'static str>,
     /// A human-readable description.
     pub reason: String,
     /// The ids of the records that contradict each other, with the offending record first.
@@ -51,6 +54,17 @@ pub struct Violation {
     /// The revision of the violation, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<i64>,
+}
+
+impl Violation {
+    /// Names the kind of violation, unless it has a name.
+    #[must_use]
+    pub(crate) fn named(self, anomaly: &'static str) -> Violation {
+        if self.anomaly.is_some() {
+            return self;
+        }
+        Violation { anomaly: Some(anomaly), reason: format!("{anomaly}: {}", self.reason), ..self }
+    }
 }
 
 /// The reason why a check was inconclusive.
@@ -67,7 +81,19 @@ pub struct Inconclusive {
 impl Verdict {
     /// Creates a `Broken` verdict.
     pub fn broken(checker: &'static str, reason: String, evidence: Vec<u64>) -> Self {
-        Verdict::Broken(Violation { checker, reason, evidence, revision: None })
+        Verdict::Broken(Violation { checker, anomaly: None, reason, evidence, revision: None })
+    }
+
+    /// Creates a `Broken` verdict that names its kind of violation.
+    pub fn anomaly(
+        checker: &'static str,
+        anomaly: &'static str,
+        reason: String,
+        evidence: Vec<u64>,
+    ) -> Self {
+        Verdict::Broken(
+            Violation { checker, anomaly: None, reason, evidence, revision: None }.named(anomaly),
+        )
     }
 
     /// Creates an `Unknown` verdict.

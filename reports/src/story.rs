@@ -20,7 +20,7 @@ const PASS_EVENTS_MAX: usize = 8;
 /// The maximum length of a node's exit reason, in characters.
 const REASON_CHARS: usize = 120;
 
-/// That of the message of an earlier violation.
+/// The maximum length of the message of an earlier violation, in characters.
 const CAUSE_CHARS: usize = 300;
 
 /// A client's call, as a story needs it.
@@ -237,6 +237,7 @@ mod tests {
             id,
             name: "kill".to_owned(),
             target: format!("m{id}"),
+            members: vec![id],
             sides: None,
             start_ns: id.into(),
             end_ns: None,

@@ -53,6 +53,8 @@ pub struct FaultSpan {
     pub name: String,
     /// The target members or link, such as `m1 m2` or `m1 -> m2`.
     pub target: String,
+    /// The numbers of those members.
+    pub members: Vec<u32>,
     /// The sides of a partition, such as `m1 | m2 m3`.
     pub sides: Option<String>,
     /// Start time (ns).

@@ -199,6 +199,16 @@ mod tests {
     }
 
     #[test]
+    fn a_search_passes_over_reports_but_not_a_folder_that_is_only_named_target() {
+        let root = tempfile::tempdir().unwrap();
+        for folder in ["new/target/simulations", "old/target/reports", "own/target"] {
+            std::fs::create_dir_all(root.path().join(folder)).unwrap();
+            std::fs::write(root.path().join(folder).join("x.toml"), "").unwrap();
+        }
+        assert_eq!(below(root.path()).unwrap(), [root.path().join("own/target/x.toml")]);
+    }
+
+    #[test]
     fn built_in_files_are_found_without_a_directory() {
         let text = "title = 't'\nwhy = 'w'\n[cluster]\n";
         let (one, two) = ("scenarios/x/one.toml", "scenarios/planted/reference/two.toml");

@@ -22,6 +22,7 @@ pub(crate) fn of_report(file: &str, report: &Report) -> VerdictView {
         Verdict::Legal => None,
         Verdict::Broken(it) => Some(Finding {
             records: it.evidence,
+            anomaly: it.anomaly.map(str::to_owned),
             ..Finding::new(Status::Broken, it.checker, it.reason)
         }),
         Verdict::Unknown(it) => Some(Finding {
@@ -29,10 +30,8 @@ pub(crate) fn of_report(file: &str, report: &Report) -> VerdictView {
             ..Finding::new(Status::Unknown, it.checker, it.reason)
         }),
     };
-    let findings = [&report.verdict].into_iter().chain(others).filter_map(finding);
-    let named =
-        |it: Finding| if it.verdict == Status::Broken { it.with_stated_anomaly() } else { it };
-    let findings: Vec<Finding> = findings.map(named).collect();
+    let findings: Vec<Finding> =
+        [&report.verdict].into_iter().chain(others).filter_map(finding).collect();
     let status = findings.first().map_or(Status::Pass, |first| first.verdict);
     VerdictView { findings, ..VerdictView::new(status, file.to_owned()) }
 }

@@ -120,7 +120,7 @@ impl Finding {
         Finding { fatal_message: (!message.is_empty()).then(|| message.to_owned()), ..self }
     }
 
-    /// Takes the anomaly from a message that begins with it, as those of the history checks and of older reports do.
+    /// Takes the anomaly from a message that begins with it, as those in the reports of earlier releases do.
     #[must_use]
     pub fn with_stated_anomaly(mut self) -> Finding {
         self.anomaly = self.anomaly.or(anomaly::split(&self.reason).0.map(str::to_owned));

@@ -11,6 +11,7 @@ pub(super) fn wrong(reason: String, evidence: &[&Record]) -> Checked {
     let revision = evidence.first().and_then(|record| record.response.as_ref()?.header());
     Err(Violation {
         checker: LEASE,
+        anomaly: None,
         reason,
         evidence: evidence.iter().map(|record| record.id).collect(),
         revision: revision.map(|header| header.revision),

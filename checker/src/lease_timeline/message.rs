@@ -46,6 +46,6 @@ impl Stuck {
         let mut evidence: Vec<u64> = offender.into_iter().chain(state.since).collect();
         evidence.dedup();
         let revision = Some(event.revision()).filter(|revision| *revision > 0);
-        Violation { checker: LEASE, reason, evidence, revision }
+        Violation { checker: LEASE, anomaly: None, reason, evidence, revision }
     }
 }

@@ -98,8 +98,13 @@ pub(crate) fn wrong_keys(ops: &Ops<'_>, known: &KnownChanges<'_>) -> Vec<Violati
                     display::describe(writer),
                 );
                 let evidence = vec![record.id, writer.id];
-                found =
-                    Some(Violation { checker, reason, evidence, revision: Some(source.revision) });
+                found = Some(Violation {
+                    checker,
+                    anomaly: Some(anomaly),
+                    reason,
+                    evidence,
+                    revision: Some(source.revision),
+                });
             }
         });
         found

@@ -23,6 +23,7 @@ pub(crate) fn against_order(
     };
     let violation = |anomaly, (reason, evidence)| Violation {
         checker: LINEARIZABILITY,
+        anomaly: Some(anomaly),
         reason: format!("{anomaly}: {reason}"),
         evidence,
         revision: Some(revision),

@@ -317,7 +317,15 @@ fn no_revision(record: &Record) -> Verdict {
     Verdict::unknown(LINEARIZABILITY, reason, vec![record.id])
 }
 
-pub(crate) fn broken(anomaly: &str, reason: String, evidence: Vec<u64>, revision: i64) -> Verdict {
-    let (reason, revision) = (format!("{anomaly}: {reason}"), Some(revision));
-    Verdict::Broken(Violation { checker: LINEARIZABILITY, reason, evidence, revision })
+pub(crate) fn broken(
+    anomaly: &'static str,
+    reason: String,
+    evidence: Vec<u64>,
+    revision: i64,
+) -> Verdict {
+    let revision = Some(revision);
+    Verdict::Broken(
+        Violation { checker: LINEARIZABILITY, anomaly: None, reason, evidence, revision }
+            .named(anomaly),
+    )
 }

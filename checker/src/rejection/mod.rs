@@ -65,7 +65,7 @@ impl Found {
             _ => None,
         }?;
         let evidence = vec![record.id];
-        Some(Violation { checker: REFUSAL, reason, evidence, revision: None })
+        Some(Violation { checker: REFUSAL, anomaly: None, reason, evidence, revision: None })
     }
 
     fn accepted(&mut self, record: &Record, settings: &ClusterSettings) -> Option<String> {

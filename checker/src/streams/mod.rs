@@ -383,6 +383,7 @@ impl<'a> Streams<'a> {
         );
         self.wrong.push(Violation {
             checker,
+            anomaly: None,
             reason,
             evidence: records.iter().map(|record| record.id).collect(),
             revision: None,

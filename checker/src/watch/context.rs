@@ -107,7 +107,13 @@ impl WatcherCheck<'_, '_> {
             _ => String::new(),
         };
         let reason = format!("{}: {when}{what}", display::describe(self.watcher.create));
-        Err(Box::new(Violation { checker, reason, evidence, revision: Some(revision) }))
+        Err(Box::new(Violation {
+            checker,
+            anomaly: None,
+            reason,
+            evidence,
+            revision: Some(revision),
+        }))
     }
 
     /// Clears a violation that the caller accepts.

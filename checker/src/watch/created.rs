@@ -74,5 +74,5 @@ pub(super) fn accepted(watcher: &Watcher<'_>) -> Option<Violation> {
 
 fn violation(create: u64, answer: Arrival<'_>, reason: String) -> Violation {
     let evidence = vec![answer.record.id, create];
-    Violation { checker: CREATED, reason, evidence, revision: None }
+    Violation { checker: CREATED, anomaly: None, reason, evidence, revision: None }
 }

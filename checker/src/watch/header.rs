@@ -62,7 +62,7 @@ pub(super) fn of_refusal(
     let reason = format!("{} {what}", display::describe(refused.create));
     let evidence =
         [refused.answer.record.id, refused.create.id].into_iter().chain(writer).collect();
-    Some(Violation { checker: HEADER, reason, evidence, revision: None })
+    Some(Violation { checker: HEADER, anomaly: None, reason, evidence, revision: None })
 }
 
 /// Returns why the store cannot have reached a header's revision, and the id of the write that shows it.

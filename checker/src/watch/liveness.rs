@@ -117,6 +117,7 @@ impl<'a> Deadlines<'a> {
             );
             watched.wrong.push(Violation {
                 checker: LIVE,
+                anomaly: None,
                 reason,
                 evidence: vec![asked.create.id, record.id],
                 revision: None,

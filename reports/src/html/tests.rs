@@ -17,7 +17,7 @@ fn full_page() -> String {
 fn held(name: &str) -> FaultSpan {
     let target = "m1 | m2 m3".to_owned();
     let (id, name) = (1, name.to_owned());
-    FaultSpan { id, name, target, sides: None, start_ns: 5, end_ns: None }
+    FaultSpan { id, name, target, members: Vec::new(), sides: None, start_ns: 5, end_ns: None }
 }
 
 fn with(placed: Vec<(i64, u64)>) -> String {

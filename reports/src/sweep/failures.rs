@@ -159,6 +159,15 @@ impl Failure {
     }
 }
 
+impl Group {
+    /// Describes the group in one line. That begins with its example's `headline`, unless only the message tells its cause.
+    pub fn row(&self, headline: Option<String>) -> String {
+        let example = &self.messages[0];
+        let headline = headline.filter(|_| example.anomaly().is_some());
+        headline.map_or_else(|| self.title.clone(), |it| it + &Signature::of(example).needs())
+    }
+}
+
 /// Groups failures, the most frequent first and undecided runs last. An example is a shrunk run if possible, or else
 /// a run with a report.
 ///

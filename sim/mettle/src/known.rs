@@ -48,9 +48,7 @@ fn with_facts<T>(plan: &Plan, events: Events<'_>, work: impl FnOnce(Run<'_>) -> 
         |span: &FaultSpan| FaultSpan { end_ns: span.end_ns.or(Some(u64::MAX)), ..span.clone() };
     let faults = &events.faults.iter().map(lasting).collect::<Vec<_>>();
     let effective = faults.iter().filter(|span| events.effective.contains(&span.id));
-    let effects = effective
-        .map(|span| (span.id, known::named_members(&span.target).into_iter().collect()))
-        .collect();
+    let effects = effective.map(|span| (span.id, span.members.iter().copied().collect())).collect();
     let requests = Requests::default();
     work(Run { server: &Server::Other, plan, faults, effects: &effects, requests })
 }

@@ -35,7 +35,7 @@ use crate::origin::{self, Origin};
 use crate::rules::{NO_ESCAPE, NO_EXIT, NO_PANIC};
 use crate::run::{self, Ended, State};
 use crate::system::System;
-use crate::system_file::with_keys;
+
 use crate::verdict::verdict;
 use crate::{crash, history_check, holds, lead_up, promises, rules, schedule, stacks};
 
@@ -220,7 +220,7 @@ fn no_verdict(problem: String, log: &[LogLine], job: &Job, output: &Output) -> S
     // An earlier report would pass for that of this run.
     mettle_output::remove(&directory.join("verdict.json"), OutputKind::Verdict);
     mettle_output::remove(&directory.join("index.html"), OutputKind::Page);
-    let problem = if job.rules.settings.is_some() { with_keys(&problem) } else { problem };
+
     let files = [("error.txt", format!("{problem}\n")), ("log.txt", log_text(log))];
     let written = begin(directory, &job.plan).and_then(|()| {
         files.iter().try_for_each(|(name, text)| std::fs::write(directory.join(name), text))
@@ -242,17 +242,17 @@ fn begin(directory: &Path, plan: &Plan) -> std::io::Result<()> {
 fn escapes(state: &State, job: &Job) -> Option<String> {
     let lines: Vec<String> =
         state.escapes.iter().map(|(host, reason)| format!("{host}: {reason}")).collect();
-    let remedy = if state
+    let otherwise = if state
         .escapes
         .iter()
         .any(|(_, reason)| mettle_kernel::unsupported::may_be_awaited(reason))
     {
-        "turn those features off"
+        String::new()
     } else {
-        "turn those features off; `.allow_escapes()` lets such calls fail with ENOSYS instead"
+        format!("; {} lets such calls fail with ENOSYS instead", job.rules.allowing("escapes"))
     };
     (!lines.is_empty() && !job.rules.waived.contains(NO_ESCAPE))
-        .then(|| format!("{}\n  remedy   {remedy}", lines.join("\n  ")))
+        .then(|| format!("{}\n  remedy   turn those features off{otherwise}", lines.join("\n  ")))
 }
 
 /// Returns the last lines that a host has printed.

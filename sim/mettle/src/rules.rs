@@ -83,6 +83,21 @@ impl Rules {
         self.real_time_ns.unwrap_or(600 * SECOND)
     }
 
+    /// Returns how the test's author allows `what`, such as `errors`: with a key of a system file, or with a method.
+    pub(crate) fn allowing(&self, what: &str) -> String {
+        self.spelled(format!("`allow = [\"{what}\"]`"), format!("`.allow_{what}()`"))
+    }
+
+    /// Returns the name of a setting, as the test's author writes it.
+    pub(crate) fn setting(&self, name: &str) -> String {
+        self.spelled(format!("`{name}`"), format!("`.{name}()`"))
+    }
+
+    /// Chooses the words of a remedy.
+    pub(crate) fn spelled<T>(&self, for_system_file: T, for_rust_test: T) -> T {
+        if self.settings.is_some() { for_system_file } else { for_rust_test }
+    }
+
     /// Reads the rules of a report. An older report has none.
     pub(crate) fn of_report(report: &Path) -> Result<Option<Rules>, String> {
         let path = report.join(FILE);

@@ -1,6 +1,6 @@
 //! What a run needs from a system file: its commands, and messages in its terms.
 
-use mettle_scenarios::system::{Program, WAIVERS, fill};
+use mettle_scenarios::system::{Program, fill};
 use mettle_world::host::Host;
 
 use crate::Command;
@@ -27,19 +27,4 @@ pub(crate) fn command(program: &Program, host: Host) -> Command {
     let image = program.image.as_ref().map(|image| image.root.clone());
     command = command.writable_root(image, program.disk.clone(), program.directory.clone());
     program.mounts.iter().fold(command, |it, (path, real)| it.mount(path, real)).user(program.user)
-}
-
-/// Rewrites the remedies of a message, which name methods, for the author of a system file.
-pub(crate) fn with_keys(message: &str) -> String {
-    let waivers =
-        WAIVERS.map(|word| (format!("`.allow_{word}()`"), format!("`allow = [\"{word}\"]`")));
-    let others = [
-        ("`.stop_within()`", "`stop_within`"),
-        ("`.recover_within()`", "`recover_within`"),
-        ("handled neither SIGTERM nor `Node::stopping`", "did not handle SIGTERM"),
-        ("no node has called `set_leader`", "no role has the key `leader`"),
-        (", or return it (", " ("),
-    ];
-    let all = waivers.iter().map(|(method, key)| (&**method, &**key)).chain(others);
-    all.fold(message.to_owned(), |message, (method, key)| message.replace(method, key))
 }

@@ -21,7 +21,6 @@ use crate::requested;
 use crate::rules::{CONVERGE, NO_ERROR, NO_EXIT, NO_HANG, NO_PANIC, OWN_CHECKS};
 use crate::run::{Ended, State};
 use crate::system::System;
-use crate::system_file::with_keys;
 
 /// The names of a run's totals in its verdict.
 pub(crate) const THREAD_SWITCHES: &str = "thread switches";
@@ -68,10 +67,7 @@ pub(crate) fn verdict(
     let mut notes = notes(system, ended);
     let disk = failed_syncs::unlike_linux(plan, |id| state.effective.contains(&id));
     notes.extend(disk.map(|it| inconclusive(verdict::DISK, it)));
-    for finding in findings.iter_mut().chain(&mut notes).filter(|_| system.rules.settings.is_some())
-    {
-        finding.reason = with_keys(&finding.reason);
-    }
+
     let examined = [
         (history_check::name(system), operations.ok),
         (NO_PANIC, totals.threads),
@@ -225,8 +221,10 @@ fn notes(system: &System, Ended { state, totals, .. }: &Ended) -> Vec<Finding> {
     let unpublished: BTreeSet<_> = keys
         .map(|key| format!("the conditions on {key:?}, because no node published it"))
         .collect();
-    let guess = "no node has called `set_leader`, so the target `leader` meant any node";
-    let guess = state.has_guessed_leader.then(|| inconclusive("faults", guess.to_owned()));
+    let unknown =
+        system.rules.spelled("no role has the key `leader`", "no node has called `set_leader`");
+    let guess = format!("{unknown}, so the target `leader` meant any node");
+    let guess = state.has_guessed_leader.then(|| inconclusive("faults", guess));
     let warning = "warning: the nodes share a thread pool or a channel, so work may run on the wrong machine: \
                    remove `.single_process()`, or add `.allow_shared_wakeups()` if that is intended";
     guess

@@ -153,6 +153,18 @@ fn some(count: usize, among: &[Member], stream: &mut Stream) -> Vec<Member> {
     chosen
 }
 
+impl ResolvedTarget {
+    /// Returns the numbers of the target members, or of both ends of a link.
+    pub fn members(&self) -> Vec<u32> {
+        self.group
+            .iter()
+            .chain(self.rest.iter().filter(|_| self.link))
+            .copied()
+            .map(u32::from)
+            .collect()
+    }
+}
+
 impl fmt::Display for ResolvedTarget {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |f: &mut fmt::Formatter<'_>, members: &[Member]| {

@@ -125,7 +125,7 @@ pub(super) fn broken(found: &Contradiction, rows: Rows<'_>, anywhere: bool) -> V
         _ => display::together(&all.iter().collect::<Vec<_>>(), anywhere),
     };
     let evidence = all[all.len().saturating_sub(EVIDENCE)..].iter().map(|row| row.id).collect();
-    Verdict::broken(LINEARIZABILITY, format!("{}: {sentence}", found.anomaly), evidence)
+    Verdict::anomaly(LINEARIZABILITY, found.anomaly, sentence, evidence)
 }
 
 /// Builds the verdict of a search that reached a limit, with its progress and the next candidates.

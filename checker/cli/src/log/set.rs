@@ -76,8 +76,8 @@ fn duplicate(calls: &[Call<SetOp>], rows: Rows<'_>) -> Option<Verdict> {
         let SetOp::Read { duplicate: Some(element), .. } = &call.op else { return None };
         let (read, element) = (rows(op), abridged(element, SHOWN));
         let (ask, who) = (read.ask, who(read.process));
-        let reason = format!("duplicate element: {ask} by {who} returned {element} more than once");
-        Some(Verdict::broken(LINEARIZABILITY, reason, vec![read.id]))
+        let reason = format!("{ask} by {who} returned {element} more than once");
+        Some(Verdict::anomaly(LINEARIZABILITY, "duplicate element", reason, vec![read.id]))
     })
 }
 

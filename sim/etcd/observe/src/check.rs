@@ -170,6 +170,8 @@ pub(crate) struct Context<'a> {
     pub(crate) settings: &'a Settings,
     pub(crate) durable: &'a mut Durable,
     pub(crate) media: &'a dyn WalSource,
+    /// The member that a violation concerns. An event of the whole run has none.
+    pub(crate) subject: Option<Member>,
     /// Counts the occasions on which a check could have failed.
     pub(crate) cases: &'a mut Cases,
     pub(crate) violations: &'a mut Vec<Violation>,
@@ -189,7 +191,8 @@ impl Context<'_> {
     /// Reports a violation, for a check that finds several in one event.
     pub(crate) fn report(&mut self, violation: MaybeViolation) {
         if let Some((rule, reason)) = violation {
-            self.violations.push(Violation { rule, reason, at_ns: self.now_ns });
+            let members = self.subject.into_iter().collect();
+            self.violations.push(Violation { rule, members, reason, at_ns: self.now_ns });
         }
     }
 }

@@ -218,7 +218,8 @@ impl Observer {
                 let paused = self.state().rules.check_from(first, at_ns, member, event, disks);
                 let Some((work, next)) = paused else { return };
                 if let Some((rule, reason)) = work() {
-                    self.state().rules.violations.push(Violation { rule, reason, at_ns });
+                    let violation = Violation { rule, members: vec![member], reason, at_ns };
+                    self.state().rules.violations.push(violation);
                 }
                 first = next;
             }

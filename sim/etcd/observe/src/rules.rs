@@ -131,8 +131,8 @@ impl Rules {
         media: &dyn WalSource,
     ) -> Option<(Work, usize)> {
         self.now_ns = now_ns;
-        let is_outside = !matches!(event, Event::EpochBegins | Event::EpochEnds | Event::RunEnds)
-            && self.history.outsiders.contains_key(&member);
+        let is_of_member = !matches!(event, Event::EpochBegins | Event::EpochEnds | Event::RunEnds);
+        let is_outside = is_of_member && self.history.outsiders.contains_key(&member);
         if let Event::Storage(StorageEvent::Submitted { token: 0, entries: [.., last], .. }) = event
             && !is_outside
         {
@@ -148,6 +148,7 @@ impl Rules {
             settings: &self.settings,
             durable: &mut self.durable,
             media,
+            subject: is_of_member.then_some(member),
             cases: &mut self.cases,
             violations: &mut self.violations,
             unlocked: None,

@@ -11,6 +11,8 @@ const KEY_BYTES_SHOWN: usize = 60;
 pub struct Violation {
     /// The name of the violated check, such as `one leader per term`.
     pub rule: &'static str,
+    /// The members that it concerns, the one at fault first.
+    pub members: Vec<Member>,
     /// A human-readable description.
     pub reason: String,
     /// Time of the violation (ns).

@@ -41,7 +41,7 @@ fn play(case: &Case, examined: &mut BTreeMap<&'static str, u64>) -> Option<Viola
 
 fn bucket((rule, reason): &Violation) -> Bucket {
     let (checker, reason) = ((*rule).to_owned(), reason.clone());
-    Bucket::of(&Finding::new(Status::Broken, &checker, reason).with_stated_anomaly())
+    Bucket::of(&Finding::new(Status::Broken, &checker, reason))
 }
 
 /// Removes ever shorter stretches of events, while the case fails in the same way.

@@ -37,7 +37,7 @@ pub(crate) fn lead_up(begun: &[Held], time: Range<u64>) -> Vec<TimelineEvent> {
     let names = Names::new(shown.iter().copied(), functions_at);
     let event = |held: &&Held| TimelineEvent {
         at_ns: held.start_ns,
-        words: names.describe(held, &duration(held.hold.length_ns)),
+        words: format!("fault: {}", names.describe(held, &duration(held.hold.length_ns))),
         record: None,
     };
     shown.iter().map(event).collect()

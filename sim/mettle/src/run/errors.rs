@@ -153,8 +153,9 @@ impl Run {
         let (op, why) = (self.describe(attempt.step), self.why_unexplained(state));
         if let Failed::Error(error) = failed {
             let reason = format!(
-                "a call failed: {op}: {}; {why}; `.allow_errors()` allows this",
-                quote(error)
+                "a call failed: {op}: {}; {why}; {allowing} allows this",
+                quote(error),
+                allowing = self.system.rules.allowing("errors")
             );
             self.report(
                 state,
@@ -165,7 +166,8 @@ impl Run {
             let limit = duration(attempt.step.deadline_ns);
             let reason = format!(
                 "a call got no reply: {op} timed out after {limit}; {why}; raise the scenario's `deadline`, or use \
-                 `.allow_hangs()`"
+                 {allowing}",
+                allowing = self.system.rules.allowing("hangs")
             );
             if self.report(
                 state,
@@ -205,11 +207,12 @@ impl Run {
             Failed::Unreachable(error) => format!("cannot connect: {}", quote(error)),
         };
         let reason = format!(
-            "no {} succeeds: {count} attempts failed in {}, and the last was {}: {last}; {}; `.allow_errors()` allows this",
+            "no {} succeeds: {count} attempts failed in {}, and the last was {}: {last}; {}; {allowing} allows this",
             if step.is_write { "write" } else { "read" },
             duration(began_ns - since_ns),
             self.describe(step),
-            self.why_unexplained(state)
+            self.why_unexplained(state),
+            allowing = self.system.rules.allowing("errors")
         );
         self.report(
             state,
@@ -225,9 +228,10 @@ impl Run {
         let failure = Failure::at(member, self.world.now_ns(), NO_ERROR);
         if !state.excuses.excuse(&table::NODE_DISK, cause, &failure) {
             let reason = format!(
-                "`open` failed: {}; {}; `.allow_errors()` allows this",
+                "`open` failed: {}; {}; {allowing} allows this",
                 quote(error),
-                self.why_unexplained(state)
+                self.why_unexplained(state),
+                allowing = self.system.rules.allowing("errors")
             );
             self.report(
                 state,
@@ -250,8 +254,9 @@ impl Run {
             Some(last) => {
                 let ago = duration(last.end_ns.map_or(0, |end_ns| self.world.now_ns() - end_ns));
                 format!(
-                    "the last fault ({}) ended {ago} earlier, which is beyond `.recover_within()`",
-                    last.name
+                    "the last fault ({}) ended {ago} earlier, which is beyond {setting}",
+                    last.name,
+                    setting = self.system.rules.setting("recover_within")
                 )
             }
         }

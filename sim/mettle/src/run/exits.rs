@@ -319,8 +319,11 @@ impl Run {
         let why = if state.timeline.faults.is_empty() {
             "no fault was injected"
         } else if self.explains_errors(state, member) {
-            "its fatal message does not report the disk error or the damage that it has met: print that just before \
-             the exit, or return it (the words are in docs/reference/excuses.md)"
+            &format!(
+                "its fatal message does not report the disk error or the damage that it has met: print that just before \
+                 the exit{} (the words are in docs/reference/excuses.md)",
+                self.system.rules.spelled("", ", or return it")
+            )
         } else {
             HEALTHY_DISK
         };
@@ -330,8 +333,9 @@ impl Run {
         let cause = if is_quoted { String::new() } else { fatal_clause(&quoted) };
         let last_words = if is_quoted { quote(&reason) } else { quoted };
         let reason = format!(
-            "{member} exited: {}{cause}; {why}; `.allow_exits()` allows this",
-            quote(&reason)
+            "{member} exited: {}{cause}; {why}; {allowing} allows this",
+            quote(&reason),
+            allowing = self.system.rules.allowing("exits")
         );
         let finding = violation(NO_EXIT, at_ns, None, reason).on([member]).quoting(&last_words);
         state.timeline.stops[stop].explained = false;

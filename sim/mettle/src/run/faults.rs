@@ -196,6 +196,7 @@ impl inject::Run for Run {
             id,
             name: name.to_owned(),
             target: resolved.to_string(),
+            members: resolved.members(),
             sides: cut::sides(&planned.fault, id, resolved, self.plan.members, self.world.streams),
             start_ns,
             end_ns: None,

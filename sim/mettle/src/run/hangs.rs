@@ -161,24 +161,27 @@ impl Run {
                     began_ns,
                     Some(*id),
                     format!(
-                        "a call hangs: {op} {overdue}; raise the scenario's `deadline`, or use `.allow_hangs()`"
-),
+                        "a call hangs: {op} {overdue}; raise the scenario's `deadline`, or use {allowing}"
+, allowing = self.system.rules.allowing("hangs")),
 ).named(HUNG_CALL)
             }
             None if let Some(script) = call.script => {
                 let script = &self.system.scripts[script];
                 let reason = format!(
-                    "a call hangs: `with_engine` in {script} {overdue}; raise `deadline`, or use `.allow_hangs()`"
+                    "a call hangs: `with_engine` in {script} {overdue}; raise `deadline`, or use {allowing}",
+                    allowing = self.system.rules.allowing("hangs")
                 );
                 violation(NO_HANG, began_ns, None, reason).named(HUNG_CALL)
             }
             None => {
                 let since_ns = state.node(member).opening_since_ns.unwrap_or(began_ns);
                 let reason = format!(
-                    "`open` hangs: no attempt since {} has returned, and the limit is {}; raise `.recover_within()`, \
-                     or use `.allow_hangs()`",
+                    "`open` hangs: no attempt since {} has returned, and the limit is {}; raise {setting}, \
+                     or use {allowing}",
                     time(since_ns),
-                    duration(self.limit_ns(call))
+                    duration(self.limit_ns(call)),
+                    setting = self.system.rules.setting("recover_within"),
+                    allowing = self.system.rules.allowing("hangs")
                 );
                 violation(NO_HANG, since_ns, None, reason).named(HUNG_OPEN)
             }

@@ -10,7 +10,7 @@ use mettle_world::member::Member;
 use super::impairments::DAMAGE;
 use super::lanes::Purpose;
 use super::nodes::NodeState;
-use super::serving::REMEDY;
+
 use super::{Run, State};
 use crate::node::Harness as _;
 use crate::rules::{CONVERGE, EVENTUALLY};
@@ -205,7 +205,10 @@ impl Run {
             obstacle(
                 "node not serving",
                 Some(member),
-                format!("{member} does not serve: {op}: {error}; {REMEDY}"),
+                format!(
+                    "{member} does not serve: {op}: {error}; {} allows this",
+                    self.system.rules.allowing("standbys")
+                ),
             )
         } else if state.nodes.values().any(|node| node.opening_since_ns.is_some()) {
             obstacle(OUTAGE, None, "`open` does not return".to_owned())

@@ -18,7 +18,6 @@ use crate::Answer;
 use crate::history::quote;
 use crate::system::{Caller, TIMED_OUT};
 
-pub(super) const REMEDY: &str = "`.allow_standbys()` allows this";
 const UNREACHED: &str = "whether every node serves, because no client sends requests to some";
 
 /// How one role has treated the reads, or the writes, while no fault disturbed the cluster.
@@ -53,7 +52,7 @@ impl Run {
         let has_stopped = listened_ns(Host::Member(member)).is_some_and(|ns| ns < started_ns);
         (has_stopped && !self.system.rules.allows_standbys).then(|| {
             format!(
-                "{member} does not serve: it has listened on no port since its restart; {REMEDY}"
+                "{member} does not serve: it has listened on no port since its restart; {} allows this", self.system.rules.allowing("standbys")
             )
         })
     }

@@ -99,7 +99,8 @@ impl Run {
             Some(ExitStatus::Signal(SIGTERM)) => {
                 state.traffic.crash(self.world.now_ns());
                 state.not_checked.insert(
-                    "a graceful stop, because the process handled neither SIGTERM nor `Node::stopping`",
+                    self.system.rules.spelled("a graceful stop, because the process did not handle SIGTERM",
+"a graceful stop, because the process handled neither SIGTERM nor `Node::stopping`"),
                 );
             }
             _ => {
@@ -144,8 +145,9 @@ impl Run {
                         &Failure::at(member, self.now_ns(), &message),
                     ),
                 format!(
-                    "{member} stopped with an error: {}; `.allow_exits()` allows this",
-                    quote(&error)
+                    "{member} stopped with an error: {}; {allowing} allows this",
+                    quote(&error),
+                    allowing = self.system.rules.allowing("exits")
                 ),
             ),
             None if is_overdue => (
@@ -156,8 +158,10 @@ impl Run {
                     &Failure::at(member, self.now_ns(), NO_HANG),
                 ),
                 format!(
-                    "{member} does not stop: it still runs after {}; raise `.stop_within()`, or use `.allow_hangs()`",
-                    duration(self.system.rules.stop_ns)
+                    "{member} does not stop: it still runs after {}; raise {setting}, or use {allowing}",
+                    duration(self.system.rules.stop_ns),
+                    setting = self.system.rules.setting("stop_within"),
+                    allowing = self.system.rules.allowing("hangs")
                 ),
             ),
             None => return,

@@ -29,8 +29,7 @@ Exit codes: 0 pass, 1 broken, 2 no convergence, 3 unknown, 4 usage or harness er
   mettle run faults/standard                  test mettled with a shipped scenario
   mettle sweep etcd/swarm --server etcd       test etcd
 
-A scenario has further options, which `mettle run SCENARIO --help` lists, and further commands:
-list, new, real, same, planted and ablate.";
+A scenario has further options, which `mettle run SCENARIO --help` lists.";
 
 /// Tests Linux programs in a deterministic simulation of their network, disks and clocks
 #[derive(Parser)]
@@ -53,6 +52,18 @@ pub(super) enum Mettle {
     Merge(MergeFlags),
     /// Check a recorded history; `mettle check --help` has the options
     Check,
+    /// List the shipped scenarios of mettled and etcd
+    List,
+    /// Create a scenario file from a template
+    New,
+    /// Run a scenario on real mettled or etcd processes, or check an existing cluster
+    Real,
+    /// Check that a scenario's seeds repeat exactly
+    Same,
+    /// Check that each bug planted in mettled is caught
+    Planted,
+    /// Find which single kind of fault is enough to catch a planted bug
+    Ablate,
     /// List the kinds of fault
     Faults {
         /// Show only this kind or family, with all its keys

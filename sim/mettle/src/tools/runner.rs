@@ -22,7 +22,7 @@ use crate::executables::Executables;
 use crate::executables::file_policy::{Correction, Pinned};
 use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER, Stuck};
 use crate::scenario::Source;
-use crate::{fault_list, holds, known, origin, saved, scenario, system_file};
+use crate::{fault_list, holds, known, origin, saved, scenario};
 
 /// How much of a crashed child's standard error is shown, in characters.
 const STDERR_CHARS: usize = 4000;
@@ -253,10 +253,7 @@ impl Runner {
 
     /// Runs a job, and adds what it has cost to `total`.
     pub(super) fn run_and_add(&self, job: &Job, total: &mut Cost) -> Result<Judged, Problem> {
-        let failed = |mut reason: String| {
-            if job.rules.settings.is_some() {
-                reason = system_file::with_keys(&reason);
-            }
+        let failed = |reason: String| {
             Problem::Error(format!("seed {} has no verdict: {reason}", job.plan.seed))
         };
         let (Output { status, stdout, stderr }, cost) =

@@ -65,6 +65,14 @@ fn main(words: &[OsString], init: Init) -> u8 {
         Ok(Mettle::Faults { fault }) => faults::text(fault.as_deref()),
         Ok(Mettle::Schema { kind }) => Ok(kind.schema()),
         Ok(Mettle::Check) => Err("`check` is carried out by mettle-check".to_owned()),
+        Ok(
+            Mettle::List
+            | Mettle::New
+            | Mettle::Real
+            | Mettle::Same
+            | Mettle::Planted
+            | Mettle::Ablate,
+        ) => Err("this command is carried out by mettle-sim".to_owned()),
     };
     finish(
         text.map(|text| Console::new(false).text(text.trim_end()))

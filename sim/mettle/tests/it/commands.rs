@@ -41,7 +41,7 @@ fn the_commands_start_the_test_that_a_report_names() {
     run("why", &report, 1, "power_loss of m1                 cause: removing it lets the run pass");
     run("shrink", &report, 1, "to 1 fault, 1 operation, 1 node");
     run("replay", &report.join("smallest"), 1, "the same as recorded");
-    run("sweep --seeds 7..9", &report, 1, "1 run, first with seed 7: linearizability");
+    run("sweep --seeds 7..9", &report, 1, "1 run, first with seed 7: lost write (linearizability)");
     let page = std::fs::read_to_string(report.join("index.html")).unwrap();
     assert!(page.contains("\"certain_ns\":") && page.contains("smallest/index.html"));
 

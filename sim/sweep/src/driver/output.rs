@@ -134,11 +134,7 @@ impl Output<'_> {
         }
         finished.view.rows.extend(finished.groups.iter().zip(&finished.examples).map(
             |(group, example)| {
-                let title = example
-                    .cause
-                    .as_ref()
-                    .and_then(|_| example.headline())
-                    .unwrap_or_else(|| group.title.clone());
+                let title = group.row(example.headline());
                 (
                     "failed",
                     format!(

@@ -59,7 +59,7 @@ impl RunFlags {
         }
     }
 
-    /// Announces that a failed run is now shrunk, and returns for how long, if somebody is there to read the result.
+    /// Returns the time limit for shrinking a failed run, and announces it. Only a run in a terminal is shrunk unasked.
     pub fn begin_shrinking(&self) -> Option<Duration> {
         let is_wanted = !self.no_shrink && !self.json && !self.quiet && console::is_terminal();
         is_wanted.then(|| {

@@ -116,7 +116,7 @@ impl SweepFlags {
 
     /// Returns the number of failures after which no run starts.
     pub fn failure_limit(&self) -> Option<u64> {
-        // A night that stopped at an old failure would never find a new one.
+        // A nightly sweep keeps going, because a failure that recurs every night would otherwise hide all new ones.
         self.max_failures.or((!self.keep_going && self.output.nightly.is_none()).then_some(1))
     }
 

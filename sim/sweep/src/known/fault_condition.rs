@@ -57,7 +57,7 @@ impl FaultCondition {
         let is_on_concerned_member = || {
             let struck = match affected {
                 Some(members) if self.effect => members.clone(),
-                _ => named_members(&span.target).into_iter().collect(),
+                _ => span.members.iter().copied().collect(),
             };
             finding.nodes.iter().any(|node| struck.contains(node))
         };
@@ -86,10 +86,4 @@ fn has_tag(span: &FaultSpan, run: Run<'_>, tag: &str) -> bool {
     fields.get(key).is_some_and(|value| {
         value.as_str().map_or_else(|| value.to_string(), str::to_owned) == wanted
     })
-}
-
-/// Returns the numbers of the members that `text` names, as in `m2`.
-pub fn named_members(text: &str) -> Vec<u32> {
-    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric());
-    words.filter_map(|word| word.strip_prefix('m')?.parse().ok()).collect()
 }

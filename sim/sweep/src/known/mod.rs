@@ -28,7 +28,7 @@ use mettle_scenarios::{Plan, checks};
 use crate::Requests;
 pub use draft::draft;
 pub use exposure::Exposure;
-pub use fault_condition::named_members;
+
 use file::Entry;
 pub use file::{FILE, read};
 pub use signature::{Extent, fatal_clause};

@@ -51,6 +51,7 @@ fn reset() -> FaultSpan {
         id: 7,
         name: "reset".into(),
         target: "m1".into(),
+        members: vec![1],
         sides: None,
         start_ns: 20,
         end_ns: Some(30),

@@ -8,6 +8,7 @@ use mettle_checker::history::{self, Outcome, Record, RequestOp, TxnRequest};
 use mettle_excuses::table::NESTED_PUT;
 use mettle_observe::model::Model;
 use mettle_scenarios::checks;
+use mettle_world::member::Member;
 
 use super::{Calls, Case, Done, Request};
 use crate::excuse::deviation;
@@ -43,6 +44,7 @@ pub(super) fn check(calls: &Calls, records: &[Record], model: &Model) -> Vec<Cas
         };
         cases.extend(records.iter().filter(is_checked).map(|record| Case {
             check: if is_corrupt { checks::CORRUPT } else { checks::NOSPACE },
+            member: (record.member > 0).then(|| Member::of(record.member as u32)),
             at_ns: record.return_ns.unwrap_or_default(),
             failure: (record.outcome == Outcome::Ok && !is_excused(record)).then(|| {
                 let (kind, request) =

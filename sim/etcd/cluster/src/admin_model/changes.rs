@@ -55,13 +55,23 @@ pub(super) fn check_accepted(calls: &Calls) -> Vec<Case> {
             format!("{} accepted {}, although {why}", change.at, describe(change.request))
         };
         let failure = invalidity(change.request, &list.reply.members).map(accepted);
-        cases.push(Case { check: checks::CHANGE_INVALID, at_ns: change.return_ns, failure });
+        cases.push(Case {
+            check: checks::CHANGE_INVALID,
+            member: Some(change.at),
+            at_ns: change.return_ns,
+            failure,
+        });
         if let Request::Add { is_learner: false, .. } = change.request {
             let (count, ready) =
                 (voters(&change.reply.members).count(), started(&change.reply.members).count());
             let failure = (count > 2 && ready < quorum(count))
                 .then(|| accepted(&format!("only {ready} of the {count} voters have started")));
-            cases.push(Case { check: checks::STARTED_QUORUM, at_ns: change.return_ns, failure });
+            cases.push(Case {
+                check: checks::STARTED_QUORUM,
+                member: Some(change.at),
+                at_ns: change.return_ns,
+                failure,
+            });
         }
     }
     cases
@@ -89,7 +99,12 @@ pub(super) fn check_promotions(calls: &Calls, model: &Model) -> Vec<Case> {
             (!model.machines(|_| true).into_iter().filter(hosts).any(has_run)).then(|| {
                 format!("{} promoted the learner {id:016x}, which has never started", promotion.at)
             });
-        Some(Case { check: checks::PROMOTION_READY, at_ns: promotion.call_ns, failure })
+        Some(Case {
+            check: checks::PROMOTION_READY,
+            member: Some(promotion.at),
+            at_ns: promotion.call_ns,
+            failure,
+        })
     };
     calls.done().filter_map(check).collect()
 }

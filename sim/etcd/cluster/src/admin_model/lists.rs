@@ -12,7 +12,9 @@ pub(super) fn check(calls: &Calls, promotes_learners: bool) -> Vec<Case> {
     let lists: Vec<_> = calls.lists().collect();
     let mut cases = Vec::new();
     for (place, list) in lists.iter().enumerate() {
-        let mut add = |check, failure| cases.push(Case { check, at_ns: list.return_ns, failure });
+        let mut add = |check, failure| {
+            cases.push(Case { check, member: Some(list.at), at_ns: list.return_ns, failure });
+        };
         for change in changes.iter().filter(|it| it.precedes(list)) {
             add(checks::CHANGE_LISTED, omission(calls, change, list));
         }

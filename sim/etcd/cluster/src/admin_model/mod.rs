@@ -161,6 +161,8 @@ impl Calls {
 /// One evaluation of a check, with the reason if it failed.
 pub(crate) struct Case {
     pub(crate) check: &'static str,
+    /// The member that responded, unless a proxy did.
+    pub(crate) member: Option<Member>,
     pub(crate) at_ns: u64,
     pub(crate) failure: Option<String>,
 }

@@ -1,12 +1,12 @@
 //! The identity of a client, and the check that an entitled one is never denied.
 
 use http::HeaderValue;
+use mettle_observe::violation::Violation;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
 use super::{Client, Converted, Dialect, Transport};
 use crate::client::accounts::{Account, is_denial, is_stale_token};
-use crate::client::recorder::Breach;
 
 /// Who a client is while authentication is enabled.
 #[derive(Clone, Debug)]
@@ -119,7 +119,12 @@ impl Client {
                 "a client with every permission was denied: {what} by {} at {at} failed with {error:?}",
                 self.number
             );
-            self.recorder.broken(Breach { rule: checks::AUTH_ENTITLED, reason, at_ns });
+            self.recorder.broken(Violation {
+                rule: checks::AUTH_ENTITLED,
+                members: vec![sent.member],
+                reason,
+                at_ns,
+            });
         } else if let Some(account) = account.filter(|it| it.login().token == sent.token)
             && (is_denial(error) || is_stale_token(error))
         {

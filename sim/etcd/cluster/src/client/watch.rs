@@ -11,6 +11,7 @@ use mettle_checker::history::{
     Request, StreamRef, WatchCancelRequest, WatchCreateRequest, WatchResponse,
 };
 use mettle_observe::model::Model;
+use mettle_observe::violation::Violation;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 use tokio::sync::{Notify, mpsc};
@@ -20,7 +21,7 @@ use tonic::{Status, Streaming};
 use super::credentials::Presented;
 use super::watch_progress::{StreamWatchers, WatchOver, WatcherProgress};
 use super::{Client, error_answer, from_wire, with_leader};
-use crate::client::recorder::{Breach, Count, WatchStream};
+use crate::client::recorder::{Count, WatchStream};
 use crate::to_wire;
 
 /// The parameters of one watch stream.
@@ -277,7 +278,12 @@ impl OpenStream<'_> {
                 self.on.member
             );
             let at_ns = self.now_ns();
-            self.client.recorder.broken(Breach { rule: checks::NO_LEADER_UNASKED, reason, at_ns });
+            self.client.recorder.broken(Violation {
+                rule: checks::NO_LEADER_UNASKED,
+                members: vec![self.on.member],
+                reason,
+                at_ns,
+            });
         }
         let error = error.filter(|error| !self.client.must_reopen(&error.message));
         self.client.recorder.stream_over(self.on, self.now_ns(), error);
@@ -341,7 +347,12 @@ impl OpenStream<'_> {
             let reason = format!(
                 "{member} ignored the cancel request for watcher {id} but responded to a later request"
             );
-            recorder.broken(Breach { rule: checks::WATCH_CANCEL, reason, at_ns: self.now_ns() });
+            recorder.broken(Violation {
+                rule: checks::WATCH_CANCEL,
+                members: vec![member],
+                reason,
+                at_ns: self.now_ns(),
+            });
         }
         let open = self.watching.heard.iter().any(|heard| heard.over == WatchOver::Broken);
         if open { Step::Answer } else { Step::LastOver }

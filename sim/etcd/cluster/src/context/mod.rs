@@ -17,6 +17,7 @@ use mettle_observe::model::{Impairment, Machine, Model};
 #[cfg(madsim)]
 use mettle_observe::observer::Observer;
 use mettle_observe::spec::RunSpec;
+use mettle_observe::violation::Violation;
 use mettle_observe::wait::RunEvent;
 use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::inject::cut;
@@ -35,7 +36,7 @@ use mettle_world::stream::FaultId;
 use mettle_world::trace::Kind;
 use tonic::Status;
 
-use crate::client::recorder::{Breach, Recorder};
+use crate::client::recorder::Recorder;
 use crate::client::{self, Client, ClientEnv, Dialect, Transport};
 use crate::context::ledger::{FaultLedger, Span, target_name};
 use crate::excuse;
@@ -254,16 +255,28 @@ impl RunContext {
         self.recorder.looked(rule);
     }
 
-    /// Reports a violation of a check at the current time.
-    pub fn violate(&self, rule: &'static str, reason: String) {
-        self.recorder.broken(Breach { rule, reason, at_ns: self.now_ns() });
+    /// Reports a violation of a check at the current time. The member at fault comes first.
+    pub fn violate(
+        &self,
+        rule: &'static str,
+        members: impl IntoIterator<Item = Member>,
+        reason: String,
+    ) {
+        let members = members.into_iter().collect();
+        self.recorder.broken(Violation { rule, members, reason, at_ns: self.now_ns() });
     }
 
     /// Counts a case of a check, and reports a violation unless it holds.
-    pub(crate) fn verify(&self, check: &'static str, holds: bool, reason: String) {
+    pub(crate) fn verify(
+        &self,
+        check: &'static str,
+        members: impl IntoIterator<Item = Member>,
+        holds: bool,
+        reason: String,
+    ) {
         self.count_case(check);
         if !holds {
-            self.violate(check, reason);
+            self.violate(check, members, reason);
         }
     }
 
@@ -285,7 +298,12 @@ impl RunContext {
             let reason = format!(
                 "MoveLeader succeeded on {leader}, but the transferee {transferee} has not been elected"
             );
-            self.verify(checks::HANDED_OVER, self.observer.leader() == Some(transferee), reason);
+            self.verify(
+                checks::HANDED_OVER,
+                [leader, transferee],
+                self.observer.leader() == Some(transferee),
+                reason,
+            );
         }
         Ok(())
     }

@@ -63,11 +63,13 @@ pub(crate) fn overtaken_stream(model: &Model, revision: i64, error: &str) -> boo
 }
 
 /// Returns the periods in which an alarm with this cause may be raised. Once the cause is over, a put at its member shows
-/// that the alarm is disarmed, and a later one at each other member that this has noticed.
+/// that the alarm is disarmed, and a later one at each other member that this has noticed. With
+/// `is_confirmed`, a member asks the cluster before it refuses, so the first put ends the period.
 pub(crate) fn alarm_periods(
     model: &Model,
     cause: Impairment,
     records: &[Record],
+    is_confirmed: bool,
 ) -> Vec<Range<u64>> {
     let accepts_put = |member: Member, since_ns: u64| {
         let puts = records
@@ -84,6 +86,9 @@ pub(crate) fn alarm_periods(
         let over_ns = time.end.max(united_ns);
         let disarmed_ns =
             if serving.contains(&member) { accepts_put(member, over_ns) } else { over_ns };
+        if is_confirmed && serving.contains(&member) {
+            return time.start..disarmed_ns;
+        }
         time.start..serving.iter().map(|it| accepts_put(*it, disarmed_ns)).max().unwrap_or(u64::MAX)
     };
     model.periods(cause).into_iter().map(period).collect()

@@ -99,7 +99,15 @@ fn an_impairment_excuses_nothing_after_its_end() {
 fn only_a_fault_of_a_clock_excuses_the_age_of_a_token() {
     let is_excused = |name: &str, lifetime, rule| {
         let (name, target) = (name.to_owned(), String::new());
-        let fault = FaultSpan { id: 1, name, target, sides: None, start_ns: 10, end_ns: Some(20) };
+        let fault = FaultSpan {
+            id: 1,
+            name,
+            target,
+            members: Vec::new(),
+            sides: None,
+            start_ns: 10,
+            end_ns: Some(20),
+        };
         wrong_clock(&Model::default(), &[fault], lifetime, rule)
     };
     assert!(is_excused("clock_step", 19..=30, checks::AUTH_TOKEN_ENDS));

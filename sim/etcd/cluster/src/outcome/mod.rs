@@ -109,6 +109,21 @@ pub struct Panic {
     pub location: String,
 }
 
+/// A condition that the healed cluster did not meet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Miss {
+    /// The members that it concerns.
+    pub members: Vec<Member>,
+    /// A description of the condition.
+    pub reason: String,
+}
+
+impl Miss {
+    pub(crate) fn on(members: impl IntoIterator<Item = Member>, reason: String) -> Miss {
+        Miss { members: members.into_iter().collect(), reason }
+    }
+}
+
 /// The result of the final phase, in which all faults are healed and the cluster must recover.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub enum Convergence {
@@ -125,23 +140,14 @@ pub enum Convergence {
         revision: i64,
     },
     /// The cluster did not converge before the deadline.
-    Missed {
-        /// The condition that was not met.
-        reason: String,
-    },
+    Missed(Miss),
     /// The cluster did not converge, but was not required to, because faults had left no intact quorum.
     NotOwed {
         /// The condition that was not met.
         reason: String,
     },
     /// Members returned different hashes for the same revision, which is a violation.
-    HashesDiffer {
-        /// The members and their hashes.
-        reason: String,
-    },
+    HashesDiffer(Miss),
     /// A member's hash did not change although its store did, which is a violation.
-    HashInsensitive {
-        /// The member and its hash.
-        reason: String,
-    },
+    HashInsensitive(Miss),
 }

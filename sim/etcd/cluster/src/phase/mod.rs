@@ -22,10 +22,12 @@ mod retention;
 use madsim::runtime::NodeHandle;
 use mettle_platform::BoxFuture;
 use mettle_scenarios::directed::DirectedTest;
+use mettle_world::member::Member;
 
 use crate::client::Client;
 use crate::context::RunContext;
 use crate::outcome::Convergence;
+use crate::outcome::Miss;
 use attempt::Attempt;
 #[cfg(madsim)]
 pub use directed::Isolation;
@@ -72,7 +74,7 @@ struct Phase {
 }
 
 /// `Some` ends the stage with the run's result. An error ends it too, and describes the step that missed its deadline.
-type Step = Result<Option<Convergence>, String>;
+type Step = Result<Option<Convergence>, Miss>;
 
 /// What the phases of one stage share.
 struct Progress<'r> {
@@ -114,7 +116,7 @@ impl<'r> Progress<'r> {
             match (phase.run)(&mut self).await {
                 Ok(None) => {}
                 Ok(result) => return result,
-                Err(reason) => return Some(Convergence::Missed { reason }),
+                Err(miss) => return Some(Convergence::Missed(miss)),
             }
         }
         None
@@ -135,10 +137,10 @@ pub(crate) async fn run(
 pub async fn converge(run: &RunContext, client: Client) -> Convergence {
     let progress = Progress { client: Some(client), ..Progress::new(run) };
     match progress.through(Stage::Converging).await.expect("the last phase has a result") {
-        Convergence::Missed { reason } if run.excuses_outage("converge") => {
+        Convergence::Missed(Miss { reason, .. }) if run.excuses_outage("converge") => {
             Convergence::NotOwed { reason: format!("no intact quorum was left: {reason}") }
         }
-        Convergence::Missed { reason } => {
+        Convergence::Missed(Miss { members, reason }) => {
             let (exits, gone) = (run.cluster.exits(), run.cluster.gone());
             let given_up = exits.iter().filter(|exit| exit.last).map(|exit| {
                 // The end of the faults restarts a member that had only reached its limit of restarts.
@@ -146,7 +148,11 @@ pub async fn converge(run: &RunContext, client: Client) -> Convergence {
                 let state = if is_gone { "is permanently down" } else { "had kept exiting" };
                 format!("; m{} {state}: {}", exit.member, exit.reason)
             });
-            Convergence::Missed { reason: reason + &given_up.collect::<String>() }
+            let stopped = exits.iter().filter(|exit| exit.last).map(|exit| Member::of(exit.member));
+            Convergence::Missed(Miss::on(
+                members.into_iter().chain(stopped),
+                reason + &given_up.collect::<String>(),
+            ))
         }
         other => other,
     }

@@ -28,7 +28,7 @@ fn play_all(run: &RunContext) {
             if let Some((rule, reason)) =
                 run.tools().test_core(stream.below(u64::MAX), &mut examined)
             {
-                run.violate(rule, reason);
+                run.violate(rule, [], reason);
                 break;
             }
         }

@@ -3,7 +3,6 @@
 use mettle_checker::history::Record;
 
 use crate::admin_model::{self, Case};
-use crate::client::recorder::Breach;
 use crate::context::RunContext;
 use crate::context::fault_counters;
 use crate::outcome::{Outcome, Violation};
@@ -19,9 +18,7 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
     outcome.records = recorder.take();
     check_administration(run, &outcome.records);
     outcome.examined.extend(recorder.take_cases());
-    for Breach { rule, reason, at_ns } in recorder.take_breaches() {
-        outcome.violations.push(Violation { rule, reason, at_ns });
-    }
+    outcome.violations.extend(recorder.take_breaches());
     outcome.traffic = recorder.traffic();
     outcome.calls = recorder.calls();
     outcome.access = recorder.access(std::mem::take);
@@ -29,12 +26,17 @@ pub(super) fn recordings(run: &RunContext, outcome: &mut Outcome) {
 }
 
 fn check_administration(run: &RunContext, records: &[Record]) {
-    for Case { check: rule, at_ns, failure } in
+    for Case { check: rule, member, at_ns, failure } in
         admin_model::check(run.model(), &run.capabilities(), records)
     {
         run.count_case(rule);
         if let Some(reason) = failure {
-            run.recorder.broken(Breach { rule, reason, at_ns });
+            run.recorder.broken(Violation {
+                rule,
+                members: member.into_iter().collect(),
+                reason,
+                at_ns,
+            });
         }
     }
 }

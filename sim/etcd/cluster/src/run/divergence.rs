@@ -31,7 +31,7 @@ pub(super) async fn locate(run: RunContext) {
         let ([one, other], key) = (pair, shown_key(&key));
         let reason =
             format!("{one} and {other} differ in the key {key} at revision {revision}{since}");
-        return run.verify(checks::STATES_EQUAL, false, reason);
+        return run.verify(checks::STATES_EQUAL, [one, other], false, reason);
     }
 }
 

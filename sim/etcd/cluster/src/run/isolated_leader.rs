@@ -46,7 +46,7 @@ pub(super) async fn watch(run: RunContext) {
                     "{member} is still the leader of term {term}, but received traffic from only {peers} peers in \
                      the last {long_ms} ms; a quorum needs {needed}"
                 );
-                return run.violate(checks::ISOLATED_LEADER, reason);
+                return run.violate(checks::ISOLATED_LEADER, [member], reason);
             }
         }
     }

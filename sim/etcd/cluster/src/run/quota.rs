@@ -8,6 +8,7 @@ use mettle_observe::model::{Impairment, Model};
 use mettle_world::member::Member;
 
 use crate::context::RunContext;
+use crate::outcome::Miss;
 use crate::outcome::{Convergence, Outcome};
 
 /// What etcd adds to the size of a put, and more than it charges for a lease.
@@ -44,7 +45,7 @@ pub(super) fn excuse(run: &RunContext, outcome: &mut Outcome) {
             is_reached = true;
         }
     }
-    if let Convergence::Missed { reason } = &outcome.convergence
+    if let Convergence::Missed(Miss { reason, .. }) = &outcome.convergence
         && is_reached
         && reason.contains("database space exceeded")
     {

@@ -28,6 +28,7 @@ use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
 use crate::generator::WorkloadRecorder;
 use crate::members::Cluster;
+use crate::outcome::Miss;
 use crate::outcome::{Convergence, EventHash, Outcome, Panic, RejoiningMember};
 use crate::phase::{self, Stage};
 use crate::sabotage::leak;
@@ -206,7 +207,7 @@ async fn with_traffic(run: &RunContext, node: &NodeHandle) -> Convergence {
         let adding = run.clone();
         let added = node.spawn(async move { replicas::add(&adding).await });
         if let Err(reason) = added.await.expect("a task of a run is not cancelled") {
-            return Convergence::Missed { reason };
+            return Convergence::Missed(Miss::on([], reason));
         }
     }
     let mut tasks = workload::start(run, &|client| node.spawn(client));

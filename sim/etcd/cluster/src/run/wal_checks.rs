@@ -3,7 +3,7 @@
 use mettle_checker::history::{Outcome, Record, RpcError};
 use mettle_scenarios::checks::Cases;
 
-use crate::client::recorder::{Breach, CallResult};
+use crate::client::recorder::CallResult;
 use crate::context::RunContext;
 use crate::stored_log::StoredLogs;
 
@@ -39,8 +39,8 @@ pub(super) fn finish(run: &RunContext) -> Cases {
         run.recorder.ended(*id, calls[id].ended_ns, &CallResult::NeverSent(error.clone()));
     }
     run.model().count_seen("writes decided by the WALs".to_owned(), absent.len() as u64);
-    for (rule, reason, at_ns) in found.violations {
-        run.recorder.broken(Breach { rule, reason, at_ns });
+    for violation in found.violations {
+        run.recorder.broken(violation);
     }
     found.cases
 }

@@ -39,13 +39,19 @@ pub(super) struct ClusterLogs {
     /// The lowest index that is known to have been acknowledged with each revision.
     revisions: BTreeMap<i64, u64>,
     pub(super) cases: Cases,
-    pub(super) violations: Vec<(&'static str, String)>,
+    pub(super) violations: Vec<(&'static str, Vec<Member>, String)>,
 }
 
 impl ClusterLogs {
-    pub(super) fn verify(&mut self, check: &'static str, failure: Option<String>) {
+    pub(super) fn verify(
+        &mut self,
+        check: &'static str,
+        members: impl IntoIterator<Item = Member>,
+        failure: Option<String>,
+    ) {
         self.cases.add(check, true);
-        self.violations.extend(failure.map(|reason| (check, reason)));
+        self.violations
+            .extend(failure.map(|reason| (check, members.into_iter().collect(), reason)));
     }
 
     /// Checks a record that has become durable on `member`.
@@ -65,7 +71,7 @@ impl ClusterLogs {
                 {
                     let reason =
                         format!("{member} replaced its committed entry of term {old} with {entry}");
-                    self.verify(checks::COMMITTED_EQUAL, Some(reason));
+                    self.verify(checks::COMMITTED_EQUAL, [member], Some(reason));
                 }
                 self.store(member, entry, term_before);
             }
@@ -123,7 +129,7 @@ impl ClusterLogs {
         if !first.holders.contains(&member) {
             first.holders.push(member);
         }
-        self.verify(checks::LOGS_MATCH, failure);
+        self.verify(checks::LOGS_MATCH, [member, other], failure);
     }
 
     fn check_state(&mut self, member: Member, before: HardState, state: HardState) {
@@ -132,7 +138,7 @@ impl ClusterLogs {
             let failure = (term < before.term).then(|| {
                 format!("the WAL of {member} goes back from term {} to term {term}", before.term)
             });
-            self.verify(checks::RECOVERY_WHOLE, failure);
+            self.verify(checks::RECOVERY_WHOLE, [member], failure);
         }
         if (term, vote) != (before.term, before.vote) {
             let failure = (term == before.term && before.vote != 0).then(|| {
@@ -141,7 +147,7 @@ impl ClusterLogs {
                     before.vote
                 )
             });
-            self.verify(checks::ONE_VOTE, failure);
+            self.verify(checks::ONE_VOTE, [member], failure);
         }
     }
 
@@ -155,7 +161,7 @@ impl ClusterLogs {
             let failure = (term != own).then(|| {
                 format!("at index {index}, {first} committed an entry of term {term}, but {member} one of term {own}")
             });
-            self.verify(checks::COMMITTED_EQUAL, failure);
+            self.verify(checks::COMMITTED_EQUAL, [member, first], failure);
         }
     }
 

@@ -30,6 +30,7 @@ pub(super) trait Log {
 /// One evaluation of a check.
 pub(super) struct Case {
     pub(super) check: &'static str,
+    pub(super) member: Member,
     pub(super) at_ns: u64,
     pub(super) failure: Option<String>,
 }
@@ -153,10 +154,10 @@ impl Replay {
                 }
             } else if self.reported.insert((member, fact.clone(), value.clone())) {
                 let failure = Some(describe(observation, fact, &value, expected));
-                cases.push(Case { check, at_ns, failure });
+                cases.push(Case { check, member, at_ns, failure });
             }
         }
-        cases.extend(checks.into_iter().map(|check| Case { check, at_ns, failure: None }));
+        cases.extend(checks.into_iter().map(|check| Case { check, member, at_ns, failure: None }));
     }
 }
 
@@ -213,7 +214,7 @@ pub(super) fn check(
                 )
             });
             let is_broken = failure.is_some();
-            cases.push(Case { check: checks::DATABASE_INDEX, at_ns, failure });
+            cases.push(Case { check: checks::DATABASE_INDEX, member, at_ns, failure });
             if is_broken {
                 break;
             }

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex};
 use mettle_checker::display;
 use mettle_checker::history::{Record, Response};
 use mettle_observe::model::{Impairment, Model};
+use mettle_observe::violation::Violation;
 use mettle_scenarios::checks::{self, Cases};
 use mettle_world::disk::{DurableView, FileId};
 use mettle_world::environment::Environment;
@@ -16,7 +17,7 @@ use super::cluster::ClusterLogs;
 use super::databases::{self, Case, Observation};
 use super::member::MemberLog;
 use super::{
-    Blame, Change, Content, Effect, Entry, Fact, Files, NewDecoder, WalDecoder, WalRecord, Write,
+    Change, Content, Effect, Entry, Fact, Files, NewDecoder, WalDecoder, WalRecord, Write,
 };
 
 /// The most violations that a run keeps.
@@ -39,8 +40,8 @@ struct Follower {
     cases: Cases,
     /// The databases that have been durable in this epoch.
     databases: Vec<Observation>,
-    /// Each violation, with its time (ns). One may be a known failure, and the next not.
-    violations: Vec<(&'static str, String, u64)>,
+    /// Each violation. One may be a known failure, and the next not.
+    violations: Vec<Violation>,
     /// Whether the checks have covered the whole run so far.
     is_complete: bool,
 }
@@ -125,8 +126,8 @@ impl StoredLogs {
         let follower = follower.as_mut()?;
         let result = follower.applies().then(|| work(follower));
         let at_ns = follower.environment.now_ns();
-        for (rule, reason) in std::mem::take(&mut follower.logs.violations) {
-            follower.report(rule, reason, at_ns);
+        for (rule, members, reason) in std::mem::take(&mut follower.logs.violations) {
+            follower.report(Violation { rule, members, reason, at_ns });
         }
         result
     }
@@ -169,7 +170,7 @@ impl StoredLogs {
 pub(crate) struct Findings {
     pub(crate) cases: Cases,
     /// The check, the reason and the time (ns) of each violation.
-    pub(crate) violations: Vec<(&'static str, String, u64)>,
+    pub(crate) violations: Vec<Violation>,
     /// `None` unless they cover the whole run, and are sound.
     logs: Option<ClusterLogs>,
 }
@@ -223,11 +224,11 @@ impl Follower {
         logs
     }
 
-    fn report(&mut self, rule: &'static str, reason: String, at_ns: u64) {
+    fn report(&mut self, violation: Violation) {
         if self.violations.len() < VIOLATIONS_MAX {
-            self.violations.push((rule, reason, at_ns));
+            self.violations.push(violation);
         } else {
-            self.model.end_check(rule);
+            self.model.end_check(violation.rule);
         }
     }
 
@@ -249,7 +250,7 @@ impl Follower {
         let is_log_sound = self.violations.is_empty();
         let log = AcknowledgedLog { logs, changes: (self.acknowledged_changes)(&self.model) };
         let observations = std::mem::take(&mut self.databases);
-        for Case { check, at_ns, failure } in
+        for Case { check, member, at_ns, failure } in
             databases::check(observations, &log, self.epoch == Some(0))
         {
             self.cases.add(check, true);
@@ -264,7 +265,7 @@ impl Follower {
                     continue;
                 }
             }
-            self.report(check, reason, at_ns);
+            self.report(Violation { rule: check, members: vec![member], reason, at_ns });
         }
     }
 
@@ -300,7 +301,7 @@ impl Follower {
         if self.decode(member).0.end() < end {
             self.start_over(member);
         } else {
-            self.logs.verify(checks::RECOVERY_WHOLE, None);
+            self.logs.verify(checks::RECOVERY_WHOLE, [member], None);
             self.read(member);
         }
     }
@@ -327,7 +328,7 @@ impl Follower {
             let reason = format!(
                 "the WAL of {member} has lost durable records: it had {had}, and now has {has}"
             );
-            self.logs.verify(checks::RECOVERY_WHOLE, Some(reason));
+            self.logs.verify(checks::RECOVERY_WHOLE, [member], Some(reason));
         }
         for record in records {
             self.logs.append(member, record);
@@ -353,10 +354,12 @@ impl Follower {
                 display::request(&record.request)
             )
         });
-        if let Some((reason, lacking)) = failure.as_ref().zip(self.logs.lacking(hash)) {
-            Blame::of(&self.model).add(reason, &lacking);
-        }
-        self.logs.verify(checks::COMMITTED_DURABLE, failure);
+        // The members that lack the write are at fault, not the one that acknowledged it.
+        let lacking = failure
+            .as_ref()
+            .and_then(|_| self.logs.lacking(hash))
+            .unwrap_or_else(|| vec![Member::of(record.member as u32)]);
+        self.logs.verify(checks::COMMITTED_DURABLE, lacking, failure);
         let header = record.response.as_ref().and_then(Response::header);
         self.logs.acknowledge(hash, header.map(|it| it.revision));
     }

@@ -5,7 +5,6 @@
 //! databases with each other and with the log. The checks apply within each epoch.
 #![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated disks can be read"))]
 
-mod blame;
 mod cluster;
 mod databases;
 mod facts;
@@ -19,7 +18,6 @@ mod write;
 use std::ops::Range;
 use std::sync::Arc;
 
-pub(crate) use blame::Blame;
 pub use facts::{Change, Database, Effect, Fact, Guard};
 #[cfg(madsim)]
 pub(crate) use follow::AcknowledgedChanges;

@@ -53,7 +53,7 @@ fn logs(own: [&[WalRecord]; 3]) -> ClusterLogs {
 }
 
 fn broken(own: [&[WalRecord]; 3]) -> Vec<&'static str> {
-    logs(own).violations.into_iter().map(|(check, _)| check).collect()
+    logs(own).violations.into_iter().map(|(check, ..)| check).collect()
 }
 
 #[test]

@@ -164,6 +164,7 @@ impl Writer {
             id,
             name: kind.to_owned(),
             target: name,
+            members: Vec::new(),
             sides: None,
             start_ns,
             end_ns: None,

@@ -6,7 +6,6 @@
 
 mod counts;
 
-use mettle_sweep::known::named_members;
 use mettle_world::member::Member;
 use std::collections::BTreeMap;
 use std::hash::Hasher as _;
@@ -28,7 +27,7 @@ use siphasher::sip128::{Hasher128 as _, SipHasher13};
 
 use crate::context::ledger::cuts_power;
 use crate::error::HarnessError;
-use crate::outcome::{Convergence, Outcome, Violation};
+use crate::outcome::{Convergence, Miss, Outcome, Violation};
 use crate::sabotage::sabotaged;
 use crate::target::Scope;
 use crate::verdict::responses::seen;
@@ -135,7 +134,7 @@ fn ranked(
         let early = checks::long_name(checks::COMMITTED_DURABLE);
         findings.sort_by_key(|it| it.checker == early);
     }
-    findings.extend(service.iter().filter_map(unavailability));
+    findings.extend(service.iter().filter_map(|check| unavailability(check, outcome)));
     findings.extend(inconclusive);
     if let Some(doubt) = &outcome.doubt {
         for finding in findings.iter_mut().filter(|it| it.verdict == Status::Broken) {
@@ -164,15 +163,12 @@ fn complete(finding: &mut Finding, records: &[Record]) {
         .iter()
         .filter_map(|id| records.get(*id as usize))
         .map(|it| it.member as u32);
-    let nodes = named_members(&finding.reason).into_iter().chain(called).filter(|node| *node > 0);
+    let nodes = finding.nodes.iter().copied().chain(called).filter(|node| *node > 0);
     let mut whole = finding.clone().on(nodes);
-    if finding.verdict != Status::Unknown {
-        whole = match mettle_reports::checks::anomaly(&finding.checker) {
-            Some(name) => {
-                Finding { reason: format!("{name}: {}", whole.reason), ..whole }.named(name)
-            }
-            None => whole.with_stated_anomaly(),
-        };
+    if finding.verdict == Status::Unknown {
+        whole.anomaly = None;
+    } else if let Some(name) = mettle_reports::checks::anomaly(&finding.checker) {
+        whole = Finding { reason: format!("{name}: {}", whole.reason), ..whole }.named(name);
     }
     *finding = whole;
 }
@@ -207,9 +203,12 @@ fn violation(checker: &str, reason: String, at_ns: u64) -> Finding {
 }
 
 /// Returns the violation that an availability check found, if any.
-fn unavailability(check: &ServiceCheck) -> Option<Finding> {
+fn unavailability(check: &ServiceCheck, outcome: &Outcome) -> Option<Finding> {
     let found = check.finding.clone()?;
-    Some(Finding { records: found.evidence, ..violation(check.name, found.reason, found.at_ns) })
+    let finding = violation(check.name, found.reason, found.at_ns);
+    // A check of elections cites no operation, and is dated by the election that was one too many.
+    let elected = outcome.timeline.leaders.iter().filter(|it| it.at_ns == found.at_ns);
+    Some(Finding { records: found.evidence, ..finding }.on(elected.map(|it| it.member)))
 }
 
 /// Returns the violations that the history checker found, and its inconclusive checks.
@@ -243,6 +242,7 @@ fn unnamed(violation: &mettle_checker::Violation, records: &[Record]) -> Finding
     Finding {
         at_ns: violation.evidence.iter().filter_map(ended_ns).max(),
         records: violation.evidence.clone(),
+        anomaly: violation.anomaly.map(str::to_owned),
         ..finding(Status::Broken, violation.checker, reason)
     }
 }
@@ -272,33 +272,39 @@ pub(super) fn of_history(
 /// Returns the violations detected during the run, including unexplained exits and panics.
 fn observed(outcome: &Outcome) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for Violation { rule, reason, at_ns } in &outcome.violations {
-        findings.push(violation(&checks::long_name(rule), reason.clone(), *at_ns));
+    for Violation { rule, members, reason, at_ns } in &outcome.violations {
+        findings.push(
+            violation(&checks::long_name(rule), reason.clone(), *at_ns).on(members.iter().copied()),
+        );
     }
     for exit in outcome.timeline.stops.iter().filter(|exit| !exit.explained) {
         let (member, why) = (exit.member, &exit.reason);
         let reason = format!("m{member} exited, and no injected fault explains the exit: {why}");
-        findings.push(violation("members_stay_up", reason, exit.at_ns));
+        findings.push(violation("members_stay_up", reason, exit.at_ns).on([member]).quoting(why));
     }
     if let Some(panic) = &outcome.panic {
         let member = panic.member.map_or_else(String::new, |member| format!("{member} "));
         let reason = format!("{member}panicked at {}: {}", panic.location, panic.message);
-        findings.push(violation("no_panic", reason, panic.at_ns).quoting(&panic.message));
+        findings.push(
+            violation("no_panic", reason, panic.at_ns).on(panic.member).quoting(&panic.message),
+        );
     }
     findings
 }
 
 fn convergence(outcome: &Outcome) -> Option<Finding> {
-    let (status, check, reason): (_, _, &str) = match &outcome.convergence {
+    let (status, check, Miss { members, reason }) = match &outcome.convergence {
         Convergence::NotReached | Convergence::Converged { .. } | Convergence::NotOwed { .. } => {
             return None;
         }
-        Convergence::CutShort => (Status::Unknown, "converge", "the run was cut short"),
-        Convergence::Missed { reason } => (Status::NoConvergence, "converge", reason),
-        Convergence::HashesDiffer { reason } => (Status::Broken, "hashes_agree", reason),
-        Convergence::HashInsensitive { reason } => (Status::Broken, "hash_sensitive", reason),
+        Convergence::CutShort => {
+            (Status::Unknown, "converge", &Miss::on([], "the run was cut short".to_owned()))
+        }
+        Convergence::Missed(miss) => (Status::NoConvergence, "converge", miss),
+        Convergence::HashesDiffer(miss) => (Status::Broken, "hashes_agree", miss),
+        Convergence::HashInsensitive(miss) => (Status::Broken, "hash_sensitive", miss),
     };
-    Some(finding(status, check, reason.to_owned()))
+    Some(finding(status, check, reason.clone()).on(members.iter().copied()))
 }
 
 /// Returns a reason for each minimum-activity requirement that the run missed.

@@ -10,7 +10,6 @@ pub(crate) mod report_dir;
 pub mod responses;
 mod unconfirmed_policy;
 
-use crate::stored_log::Blame;
 use mettle_reports::story;
 use mettle_world::member::Member;
 use std::collections::BTreeMap;
@@ -73,8 +72,12 @@ pub(crate) fn context(
         *from_ns = time.start.min(*from_ns);
     }
     context.replaced = !context.replaced_from_ns.is_empty();
-    context.quota_periods_ns = alarm_periods(model, Impairment::NoSpace, records);
-    context.corrupt_periods_ns = alarm_periods(model, Impairment::CorruptAlarm, records);
+    context.quota_periods_ns = alarm_periods(model, Impairment::NoSpace, records, false);
+    // A member with a full disk refuses at once, because it may be unable to catch up.
+    let is_confirmed =
+        context.catches_up_first && !model.is_any_impaired(&[Impairment::NoSpace], 0);
+    context.corrupt_periods_ns =
+        alarm_periods(model, Impairment::CorruptAlarm, records, is_confirmed);
     context.quota_from_ns = context.quota_periods_ns.first().map(|it| it.start);
     context.corrupt_from_ns = context.corrupt_periods_ns.first().map(|it| it.start);
     context.releases = Versions::with(model, |it| it.by_member.clone());
@@ -126,9 +129,6 @@ pub(crate) fn check(
     let mut verdict = findings::verdict(spec, outcome, &judged)?;
     for finding in &mut verdict.findings {
         finding.at_ns = finding.at_ns.or(broken_at_ns.get(&*finding.checker).copied());
-        if let Some(blamed) = Blame::of(ledger.model()).members(finding) {
-            finding.nodes = blamed.into_iter().collect();
-        }
     }
     if let Some(known) = known {
         known::apply(known, run, &options, &mut verdict);

@@ -143,5 +143,5 @@ async fn inform(run: &RunContext, number: ClientNumber, cache: &Cache) {
     }
     let reason =
         format!("an informer's changes do not add up to the keys in the cache of {number}");
-    run.violate(checks::INFORMER, reason);
+    run.violate(checks::INFORMER, [], reason);
 }

@@ -86,7 +86,7 @@ async fn probe(
         let reason = format!(
             "a new watcher of the proxy misses events: it starts at revision {start}, but a later write has revision {revision}"
         );
-        run.verify(checks::PROXY_WATCH_START, start <= revision, reason);
+        run.verify(checks::PROXY_WATCH_START, [], start <= revision, reason);
     }
     direct.pause(run.spec.service.usual_latency_ns).await;
     for (number, cache) in &*run.model().shared(Caches::default).0.lock().expect("no holder panics")

@@ -111,7 +111,7 @@ async fn lead(
             let reason = format!(
                 "an election had two leaders: step {name} wrote under fence {fence} after one with fence {highest} had won"
             );
-            run.violate(checks::ELECTION_EXCLUSIVE, reason);
+            run.violate(checks::ELECTION_EXCLUSIVE, [], reason);
         }
     };
     write(Write::put(format!("!E/first{}", fence % 8), name.to_owned(), 0)).await;
@@ -125,7 +125,7 @@ async fn lead(
             let reason = format!(
                 "the leader of step {name} still trusts its lease, which its last renewal promised only until {promised}"
             );
-            run.violate(checks::CLIENT_LEASE, reason);
+            run.violate(checks::CLIENT_LEASE, [], reason);
         }
     }
     write(Write::put(format!("!E/last{}", fence % 8), name.to_owned(), 0)).await;

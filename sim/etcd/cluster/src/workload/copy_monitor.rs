@@ -52,7 +52,7 @@ async fn monitor(run: RunContext) {
                 let reason = format!(
                     "{leader} has been the only running data voter for {TIMEOUTS} election timeouts, but its Status does not say so"
                 );
-                return run.violate(checks::SINGLE_COPY, reason);
+                return run.violate(checks::SINGLE_COPY, [leader], reason);
             }
         }
     }

@@ -80,7 +80,7 @@ async fn race(
         "{member} granted {} s for a requested TTL of {ttl} s; expected {least_ttl} s",
         granted.ttl
     );
-    run.verify(checks::GRANTED_TTL, granted.ttl == least_ttl as i64, reason);
+    run.verify(checks::GRANTED_TTL, [member], granted.ttl == least_ttl as i64, reason);
     let granted_ns = run.now_ns();
     call(run, member, granted_ns, put(0)).await?;
     let (commit_ns, due_ns) =

@@ -87,7 +87,7 @@ fn check_error(run: &RunContext, member: Member, response: Result<(), Status>, e
     let reason = format!(
         "{member} responded to an invalid request with {actual:?}; expected \"{code:?}: {text}\""
     );
-    run.verify(checks::ERROR_SPECIFIC, is_right, reason);
+    run.verify(checks::ERROR_SPECIFIC, [member], is_right, reason);
 }
 
 /// Returns whether a status code rejects the request itself. Faults and overload cause only the other codes.

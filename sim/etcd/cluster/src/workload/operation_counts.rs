@@ -1,11 +1,12 @@
 //! Counts the results of workload operations for the run's minimum-activity check.
 
 use mettle_checker::history::PlainOp;
+use mettle_observe::violation::Violation;
 use mettle_scenarios::checks;
 use mettle_scenarios::tape::StepPurpose;
 
 use crate::client::Called;
-use crate::client::recorder::{Breach, CallResult, Count, Recorder};
+use crate::client::recorder::{CallResult, Count, Recorder};
 use crate::generator::Operation;
 
 /// A transaction with more operations than this counts as large.
@@ -21,7 +22,12 @@ pub(super) fn count(recorder: &Recorder, at_ns: u64, operation: &Operation, call
             recorder.looked(checks::MALFORMED_REJECTED);
             let (op, text) = (request.op().name(), mettle_checker::display::request(request));
             let reason = format!("a malformed {op} that etcd rejects was accepted: {text:.300}");
-            recorder.broken(Breach { rule: checks::MALFORMED_REJECTED, reason, at_ns });
+            recorder.broken(Violation {
+                rule: checks::MALFORMED_REJECTED,
+                members: Vec::new(),
+                reason,
+                at_ns,
+            });
         }
         (CallResult::Answered(_), aim) => {
             if *aim == StepPurpose::LaterPage {

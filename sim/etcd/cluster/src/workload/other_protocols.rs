@@ -50,7 +50,11 @@ async fn read(run: &RunContext, client: &Client, member: Member, form: Form) {
             Form::Gzip => "gzip",
             Form::AuthStatus => "AuthStatus",
         };
-        run.violate(checks::READ_FORMS, format!("a read from {member} via {form} {wrong}"));
+        run.violate(
+            checks::READ_FORMS,
+            [member],
+            format!("a read from {member} via {form} {wrong}"),
+        );
     }
 }
 
@@ -63,6 +67,6 @@ async fn list(run: &RunContext, client: &Client, member: Member, path: &str) {
     let mut services = SERVICES.into_iter().map(|name| format!("etcdserverpb.{name}"));
     if let Some(missing) = services.find(|name| !listed.contains(name)) {
         let reason = format!("gRPC reflection on {member} ({path}) does not list {missing}");
-        run.violate(checks::REFLECTION, reason);
+        run.violate(checks::REFLECTION, [member], reason);
     }
 }

@@ -66,7 +66,12 @@ pub(crate) fn check(run: &RunContext, outcome: &mut Outcome) {
                     "a read through the proxy misses an acknowledged write: operation {} returned revision {} after operation {} had returned {}",
                     read.id, read.revision, write.id, write.revision
                 );
-                outcome.violations.push(Violation { rule, reason, at_ns: read.return_ns });
+                outcome.violations.push(Violation {
+                    rule,
+                    members: Vec::new(),
+                    reason,
+                    at_ns: read.return_ns,
+                });
             }
         }
     }

@@ -72,7 +72,12 @@ async fn send(run: &RunContext, stream: &mut Stream) -> Option<()> {
     id(&mut kv).await.filter(|it| *it == member_id)?;
     let verb = if is_rejected { "rejected" } else { "accepted" };
     let reason = format!("{member} {verb} a {what} of {size} bytes, with a limit of {limit}");
-    run.verify(checks::REQUEST_SIZE, is_rejected == (size > limit && what != "range"), reason);
+    run.verify(
+        checks::REQUEST_SIZE,
+        [member],
+        is_rejected == (size > limit && what != "range"),
+        reason,
+    );
     Some(())
 }
 

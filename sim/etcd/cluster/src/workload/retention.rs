@@ -66,7 +66,7 @@ async fn watch(run: RunContext) {
             let reason = format!(
                 "a client was told that the revisions before {reported} are compacted, but {member} later had compact revision {actual}"
             );
-            run.verify(checks::RETENTION_KEPT, reported <= actual, reason);
+            run.verify(checks::RETENTION_KEPT, [member], reported <= actual, reason);
         }
         let Some(kept) = kept_from(&samples, kept_ns, client.now_ns()) else { continue };
         run.recorder.forgets_before(kept);
@@ -89,7 +89,7 @@ async fn watch(run: RunContext) {
                 kept_ns / 2 / SECOND,
                 kept_ns / SECOND
             );
-            run.violate(checks::RETENTION_KEPT, reason);
+            run.violate(checks::RETENTION_KEPT, [member], reason);
         }
         compacted = compacted.max(now);
     }
@@ -116,7 +116,7 @@ pub(crate) async fn forgets(run: RunContext, kept_ns: u64) {
         ROUNDS * kept_ns / SECOND,
         kept_ns / SECOND
     );
-    run.verify(checks::RETENTION_ENFORCED, false, reason);
+    run.verify(checks::RETENTION_ENFORCED, [], false, reason);
 }
 
 /// Adds the automatic compactions to the history as calls with an unknown outcome: one for each compact revision that a

@@ -61,6 +61,7 @@ async fn read(run: RunContext) {
         {
             run.violate(
                 checks::SLOW_READER,
+                [member],
                 format!("a slowly read {what} from {member} is wrong: {why}"),
             );
         }

@@ -76,7 +76,7 @@ async fn send_valid(run: &RunContext, client: &Client) {
             run.count_case(rule);
         }
         if let Err((rule, reason)) = rules.check(member, &response, most) {
-            run.violate(rule, reason);
+            run.violate(rule, [member], reason);
         }
     }
 }
@@ -87,7 +87,7 @@ fn check_term_is_durable(run: &RunContext, member: Member, response: &QueryRespo
     let Some(durable) = run.observer.durable_term(member).filter(|_| reported > 0) else { return };
     let reason =
         format!("{member} reported term {reported} to a client, but its durable term is {durable}");
-    run.verify(checks::TERM_DURABLE, durable >= reported, reason);
+    run.verify(checks::TERM_DURABLE, [member], durable >= reported, reason);
 }
 
 /// A member's response to a query.
@@ -147,7 +147,7 @@ async fn send_query(
                 let reason = format!(
                     "Status on {member} reports commit index {reported}, but it had already reached {known}"
                 );
-                run.violate(checks::STATUS, reason);
+                run.violate(checks::STATUS, [member], reason);
             }
             QueryResponse::Status(response)
         }

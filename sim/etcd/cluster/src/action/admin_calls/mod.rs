@@ -170,6 +170,7 @@ impl Caller<'_> {
         let is_invalid = case.is_change() && expected.iter().all(|it| it.0 != Code::Ok);
         self.run.verify(
             if is_invalid { checks::CHANGE_INVALID } else { checks::ADMIN_RESULT },
+            [case.at],
             holds,
             reason,
         );

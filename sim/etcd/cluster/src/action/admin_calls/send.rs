@@ -108,6 +108,6 @@ impl Caller<'_> {
     }
 
     fn inspect(&self, at: Member, holds: bool, defect: &str) {
-        self.run.verify(checks::ADMIN_RESULT, holds, format!("{at} {defect}"));
+        self.run.verify(checks::ADMIN_RESULT, [at], holds, format!("{at} {defect}"));
     }
 }

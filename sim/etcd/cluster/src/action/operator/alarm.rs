@@ -121,7 +121,7 @@ impl Operator {
             let reason = format!(
                 "{at} no longer lists the alarm for {id:016x}, but only the alarm for {disarmed:016x} was disarmed"
             );
-            self.run.verify(checks::DISARM_ONE, is_listed, reason);
+            self.run.verify(checks::DISARM_ONE, [at], is_listed, reason);
         }
         #[cfg(madsim)]
         self.check_alarm_type(at, alarm).await;
@@ -150,7 +150,7 @@ impl Operator {
                 query.as_str_name(),
                 crate::show::list(kinds.iter().map(|it| it.as_str_name().to_owned()))
             );
-            run.verify(checks::ALARM_TYPE, is_expected, reason);
+            run.verify(checks::ALARM_TYPE, [at], is_expected, reason);
         }
         let Ok(status) = self.client.status(at, SECOND).await else { return };
         let expected = format!("memberID:{id} alarm:{}", kind.as_str_name());
@@ -160,6 +160,7 @@ impl Operator {
         {
             run.violate(
                 checks::ALARM_TYPE,
+                [at],
                 format!(
                     "{id:016x} has a {} alarm, but the Status errors of {at} omit it",
                     kind.as_str_name()
@@ -182,7 +183,7 @@ impl Operator {
             {
                 let is_shown = succeeds == must_succeed && page.contains(text);
                 let reason = format!("{path} of {at} does not report the {name} alarm");
-                self.run.verify(checks::MONITORING, is_shown, reason);
+                self.run.verify(checks::MONITORING, [at], is_shown, reason);
             }
         }
     }

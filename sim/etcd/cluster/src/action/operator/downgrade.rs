@@ -82,6 +82,7 @@ impl Operator {
         match self.client.downgrade(at, DowngradeAction::Validate, EARLIER, SECOND).await {
             Ok(_) => self.run.violate(
                 checks::DOWNGRADE_KNOWN,
+                [at],
                 format!("{at} validated a second downgrade while one is enabled"),
             ),
             Err(status) if status.code() == Code::FailedPrecondition => {
@@ -134,7 +135,7 @@ impl Operator {
         if let Some(number) = newer {
             let reported = format!("{member} reported storage version {EARLIER}");
             self.run.violate(
-                checks::DOWNGRADE_FORMAT,
+                checks::DOWNGRADE_FORMAT, [member],
                 format!("{reported}, but its WAL segment {number} is recycled, which that version cannot read"),
             );
         }

@@ -180,7 +180,12 @@ impl Operator {
             let reason = format!(
                 "concurrent calls on {at} and {other} for the same change to {member} both succeeded"
             );
-            self.run.verify(checks::CHANGE_ONCE, first.is_err() || second.is_err(), reason);
+            self.run.verify(
+                checks::CHANGE_ONCE,
+                [at, other, member],
+                first.is_err() || second.is_err(),
+                reason,
+            );
         }
         if second.is_ok() { (other, second) } else { (at, first) }
     }
@@ -207,7 +212,12 @@ impl Operator {
         let reason = format!(
             "{removed} was removed, although no other data member has committed entry {committed}"
         );
-        run.verify(checks::REMOVAL_KEEPS_COPY, !copies.into_iter().all(is_behind), reason);
+        run.verify(
+            checks::REMOVAL_KEEPS_COPY,
+            [removed],
+            !copies.into_iter().all(is_behind),
+            reason,
+        );
     }
 
     /// Checks that a `MemberAdd` response lists the new member with the requested URL and role.
@@ -221,7 +231,7 @@ impl Operator {
             response.added.show(),
             response.members.show()
         );
-        self.run.verify(checks::ADDED, is_shown, reason);
+        self.run.verify(checks::ADDED, [], is_shown, reason);
     }
 
     /// Checks that a learner cannot be promoted before its process has started, since it has no log entries.
@@ -229,7 +239,7 @@ impl Operator {
         self.run.count_case(checks::PROMOTION_READY);
         if self.request(at, Change::Promote, (member, id), SECOND).await.is_ok() {
             let reason = format!("{at} promoted the learner {id:016x}, which has never started");
-            self.run.violate(checks::PROMOTION_READY, reason);
+            self.run.violate(checks::PROMOTION_READY, [at], reason);
         }
     }
 

@@ -66,7 +66,7 @@ impl Operator {
             let reason = format!(
                 "{member} was removed while down, but has served for {for_ms} ms instead of exiting"
             );
-            self.run.violate(checks::REMOVED_EXITS, reason);
+            self.run.violate(checks::REMOVED_EXITS, [member], reason);
         }
     }
 

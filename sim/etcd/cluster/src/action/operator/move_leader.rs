@@ -44,7 +44,7 @@ impl Operator {
         let reason = format!(
             "MoveLeader succeeded on {leader}, but the leader and term {term} are unchanged"
         );
-        self.run.verify(HANDED_OVER, has_changed, reason);
+        self.run.verify(HANDED_OVER, [leader], has_changed, reason);
         Ok(())
     }
 }

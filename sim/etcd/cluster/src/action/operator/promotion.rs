@@ -40,7 +40,7 @@ impl Operator {
                     let reason = format!(
                         "{member} is the leader of term {term}, but is listed as a learner"
                     );
-                    run.violate(checks::LEARNER_NOT_LEADER, reason);
+                    run.violate(checks::LEARNER_NOT_LEADER, [member], reason);
                 }
             }
             match listed {
@@ -81,7 +81,7 @@ impl Operator {
                     "{at} promoted {id:016x}, but its response still lists a learner: {}",
                     members.show()
                 );
-                return self.run.verify(checks::PROMOTED, !is_learner, reason);
+                return self.run.verify(checks::PROMOTED, [at], !is_learner, reason);
             }
             self.client.pause(RETRY_NS).await;
         }

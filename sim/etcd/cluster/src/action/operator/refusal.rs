@@ -29,6 +29,7 @@ pub(super) fn check_refusal(run: &RunContext, at: Member, call_ns: u64, error: &
     });
     run.verify(
         checks::ADMIN_RESULT,
+        [at],
         wrong.is_none(),
         format!("{at} {}", wrong.unwrap_or_default()),
     );

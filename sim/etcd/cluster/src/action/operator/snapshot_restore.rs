@@ -59,7 +59,7 @@ impl Operator {
         corrupted[at] ^= 1 << stream.below(8);
         let reason =
             format!("a snapshot was accepted with a flipped bit in byte {at} of {}", file.len());
-        run.verify(checks::BACKUP_CORRUPT, tools.read_snapshot(corrupted).is_err(), reason);
+        run.verify(checks::BACKUP_CORRUPT, [], tools.read_snapshot(corrupted).is_err(), reason);
         let place = run.spec.faults.iter().take_while(|other| other.id != self.fault.0).count();
         let spare = Member::of(FIRST_SPARE + place as u32 % SPARES);
         let (settings, before) =
@@ -85,7 +85,7 @@ impl Operator {
         };
         let reason =
             format!("the backup of revision {revision}: {}", problem.as_deref().unwrap_or(""));
-        run.verify(checks::BACKUP_RESTORED, problem.is_none(), reason);
+        run.verify(checks::BACKUP_RESTORED, [], problem.is_none(), reason);
     }
 
     /// Returns what a copy must serve. If the source does not respond, that is only the keys in the file.

@@ -17,7 +17,7 @@ impl Operator {
             Ok(read) => read,
             Err(why) => {
                 let reason = format!("cannot read the snapshot from {from}: {why}");
-                self.run.verify(checks::BACKUP_CONTENT, false, reason);
+                self.run.verify(checks::BACKUP_CONTENT, [from], false, reason);
                 return Some(saved);
             }
         };
@@ -29,7 +29,7 @@ impl Operator {
                 "the snapshot from {from} ends at revision {revision}, but a client had seen revision {acknowledged} \
                  before it began"
             );
-            self.run.verify(checks::BACKUP_CONTENT, revision >= acknowledged, reason);
+            self.run.verify(checks::BACKUP_CONTENT, [from], revision >= acknowledged, reason);
         }
         let expected = snapshot::expected(&mut self.client, from, revision, deadline_ns).await;
         if let Some(keys) = expected {
@@ -38,7 +38,7 @@ impl Operator {
                 "the snapshot from {from} ({saved_keys} keys) differs from a range read at its revision {revision} \
                  ({read_keys} keys)"
             );
-            self.run.verify(checks::BACKUP_CONTENT, keys == held, reason);
+            self.run.verify(checks::BACKUP_CONTENT, [from], keys == held, reason);
         }
         Some(saved)
     }

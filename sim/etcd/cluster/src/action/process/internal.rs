@@ -115,7 +115,7 @@ pub(super) async fn alter(
     let reason = format!(
         "{member} still has its altered state after {REPLACED_WITHIN_HEARTBEATS} heartbeat intervals"
     );
-    run.verify(checks::ALTERED_REPLACED, is_replaced, reason);
+    run.verify(checks::ALTERED_REPLACED, [member], is_replaced, reason);
     if is_replaced {
         run.ledger.effect(planned.id, Effect::Seen);
     }

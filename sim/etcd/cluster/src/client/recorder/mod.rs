@@ -23,6 +23,7 @@ use mettle_checker::history::{
     OnStream, Outcome, Record, Request, Response, RpcError, WatchResponse, outcome_of,
 };
 use mettle_checker::service::Call;
+use mettle_observe::violation::Violation;
 use mettle_reports::verdict::Operations;
 pub use mettle_scenarios::settings::Count;
 use mettle_world::host::ClientNumber;
@@ -56,7 +57,7 @@ struct State {
     /// Workload activity, which is compared with a scenario's minimum (`[floor]`).
     counts: BTreeMap<Count, u64>,
     in_flight: u64,
-    breaches: Vec<Breach>,
+    breaches: Vec<Violation>,
     access: AccessHistory,
     wire_forms: WireForms,
     cases: BTreeMap<&'static str, u64>,
@@ -93,17 +94,6 @@ impl State {
         self.listener.notify(RecordUpdate { now_ns: record.call_ns, record, is_over: false });
         id
     }
-}
-
-/// A rule violation that a client detected itself, because the history format cannot represent it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Breach {
-    /// Name of the violated rule.
-    pub rule: &'static str,
-    /// Description of the violation.
-    pub reason: String,
-    /// Time of the violation (ns).
-    pub at_ns: u64,
 }
 
 /// The result of a call.
@@ -193,13 +183,13 @@ impl Recorder {
         self.state().records.len() as u64
     }
 
-    /// Forgets the revisions of the previous epoch. The new one is at `revision`.
+    /// Forgets the revisions of the previous epoch. The new one has those up to `inherited`, and is at `revision`.
     #[cfg(madsim)]
-    pub(crate) fn open_epoch(&self, revision: i64) {
+    pub(crate) fn open_epoch(&self, inherited: i64, revision: i64) {
         let start = (self.next_id(), self.stream());
         let mut state = self.state();
         state.epoch_start = Some(start);
-        state.revisions.restart(revision);
+        state.revisions.restart(inherited, revision);
         state.access = AccessHistory::default();
     }
 
@@ -401,12 +391,12 @@ impl Recorder {
     }
 
     /// Records a rule violation.
-    pub fn broken(&self, breach: Breach) {
+    pub fn broken(&self, breach: Violation) {
         self.state().breaches.push(breach);
     }
 
     /// Takes the recorded rule violations.
-    pub(crate) fn take_breaches(&self) -> Vec<Breach> {
+    pub(crate) fn take_breaches(&self) -> Vec<Violation> {
         std::mem::take(&mut self.state().breaches)
     }
 

@@ -22,6 +22,8 @@ pub(super) struct RevisionTracker {
     reported_compaction: i64,
     /// Number of requests that may have created a revision.
     writes: i64,
+    /// The revision up to which the epoch has the history of an earlier one.
+    inherited: i64,
     /// The revision at which the epoch opened, if a restore or a force has skipped ahead to it.
     skipped: i64,
     /// Revisions in which a watcher saw a delete event.
@@ -30,10 +32,11 @@ pub(super) struct RevisionTracker {
 
 impl RevisionTracker {
     #[cfg(madsim)]
-    pub(super) fn restart(&mut self, revision: i64) {
+    pub(super) fn restart(&mut self, inherited: i64, revision: i64) {
         let (writes, skipped) =
             (self.writes, if revision > self.writes + 1 { revision } else { 0 });
-        *self = Self { revision, compacted: revision, writes, skipped, ..Self::default() };
+        *self =
+            Self { revision, compacted: revision, writes, inherited, skipped, ..Self::default() };
     }
 
     /// Updates the state for a request that is about to be sent.
@@ -70,7 +73,7 @@ impl RevisionTracker {
     /// Notes that a client was refused the revisions before `revision`. Skipped revisions are refused in the same way,
     /// and imply no compaction.
     fn on_compacted(&mut self, revision: i64) {
-        if revision > self.skipped {
+        if revision <= self.inherited || revision > self.skipped {
             self.reported_compaction = self.reported_compaction.max(revision);
         }
     }
@@ -161,12 +164,13 @@ mod tests {
     }
 
     #[test]
-    fn only_a_refusal_above_the_skipped_revisions_implies_a_compaction() {
-        let mut revisions = RevisionTracker { skipped: 1000, ..RevisionTracker::default() };
+    fn only_a_refusal_outside_the_skipped_revisions_implies_a_compaction() {
+        let mut revisions =
+            RevisionTracker { inherited: 20, skipped: 1000, ..RevisionTracker::default() };
         let mut implied = |compact_revision| {
             revisions.on_watch_response(&WatchResponse { compact_revision, ..Default::default() });
             revisions.reported_compaction
         };
-        assert_eq!((implied(1000), implied(1001)), (0, 1001));
+        assert_eq!([1000, 21, 20, 1001].map(&mut implied), [0, 0, 20, 1001]);
     }
 }

@@ -100,6 +100,11 @@ impl FaultLedger {
             id,
             name: planned.fault.word().to_owned(),
             target: target_name(planned, resolved),
+            members: if planned.target.client().is_some() {
+                Vec::new()
+            } else {
+                resolved.members()
+            },
             sides,
             start_ns: now_ns,
             end_ns: None,
@@ -166,6 +171,7 @@ impl FaultLedger {
             id,
             name,
             target: String::new(),
+            members: Vec::new(),
             sides: None,
             start_ns,
             end_ns: None,

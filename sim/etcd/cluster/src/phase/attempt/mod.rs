@@ -11,6 +11,7 @@ use mettle_world::member::Member;
 use crate::client::Client;
 use crate::context::RunContext;
 use crate::generator::build;
+use crate::outcome::Miss;
 
 /// Timeout of slow calls. It exceeds the server's proposal timeout, and a defragmentation on a slow disk.
 pub(super) const TIMEOUT_NS: u64 = 30 * SECOND;
@@ -42,7 +43,7 @@ impl Attempt<'_> {
         &mut self,
         client: &mut Client,
         members: Vec<Member>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Miss> {
         self.restart_deadline();
         for member in members {
             self.progress(client, member).await?;
@@ -55,9 +56,14 @@ impl Attempt<'_> {
     }
 
     /// Waits before the next attempt, or fails with `reason` if the deadline has passed.
-    pub(super) async fn retry(&self, client: &Client, reason: String) -> Result<(), String> {
+    pub(super) async fn retry(
+        &self,
+        client: &Client,
+        members: impl IntoIterator<Item = Member>,
+        reason: String,
+    ) -> Result<(), Miss> {
         if self.late() {
-            return Err(reason);
+            return Err(Miss::on(members, reason));
         }
         client.pause(RETRY_NS).await;
         Ok(())
@@ -88,7 +94,7 @@ impl Attempt<'_> {
         &mut self,
         client: &mut Client,
         member: Member,
-    ) -> Result<(), String> {
+    ) -> Result<(), Miss> {
         if self.run.role_of(member) == Role::Arbiter {
             return self.arbiter_catches_up(client).await;
         }
@@ -101,28 +107,28 @@ impl Attempt<'_> {
                 return Ok(());
             }
             let reason = format!("no put through {member} succeeded; last error: {error}");
-            self.retry(client, reason).await?;
+            self.retry(client, [member], reason).await?;
         }
     }
 
-    pub(super) async fn arbiter_catches_up(&self, client: &Client) -> Result<(), String> {
+    pub(super) async fn arbiter_catches_up(&self, client: &Client) -> Result<(), Miss> {
         while let Some(arbiter) = self.with_role(Role::Arbiter).pop() {
             // A linearizable read needs the arbiter to have caught up.
             let Err(status) = client.member_list(arbiter, true, self.call_ns()).await else {
                 break;
             };
             let reason = format!("the arbiter {arbiter} has not caught up: {}", status.message());
-            self.retry(client, reason).await?;
+            self.retry(client, [arbiter], reason).await?;
         }
         Ok(())
     }
 
     /// Waits until each of `members` reports `SERVING` to a health check.
-    pub(super) async fn serve(&self, client: &Client, members: &[Member]) -> Result<(), String> {
+    pub(super) async fn serve(&self, client: &Client, members: &[Member]) -> Result<(), Miss> {
         for member in members {
             while !is_healthy(client, *member, self.call_ns()).await {
                 let reason = format!("{member} did not report healthy before the deadline");
-                self.retry(client, reason).await?;
+                self.retry(client, [*member], reason).await?;
             }
         }
         Ok(())

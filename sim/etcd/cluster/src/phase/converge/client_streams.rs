@@ -80,7 +80,7 @@ async fn fail_over(run: &RunContext, client: &Client, members: &[Member]) -> Opt
         let reason = format!(
             "the proxy did not end a stream on a silent member with Unavailable: {member} sent nothing for two request timeouts"
         );
-        run.violate(checks::PROXY_LEAVES, reason);
+        run.violate(checks::PROXY_LEAVES, [member], reason);
     }
     Some(())
 }
@@ -104,7 +104,7 @@ async fn move_and_return(run: &RunContext, client: &Client, any: Member) -> Opti
     if let Err(status) = client.first(&mut responses, LIMIT_NS).await {
         let reason = "the proxy did not respond to a progress request on a stream that had moved to the cluster: it has watchers of the keys k and other";
         return (status.code() == tonic::Code::DeadlineExceeded)
-            .then(|| run.violate(checks::PROXY_PROGRESS, reason.to_owned()));
+            .then(|| run.violate(checks::PROXY_PROGRESS, [], reason.to_owned()));
     }
     send(RequestUnion::CancelRequest(pb::WatchCancelRequest { watch_id: 1 }))?;
     let until_ns = client.now_ns() + LIMIT_NS;
@@ -118,7 +118,7 @@ async fn move_and_return(run: &RunContext, client: &Client, any: Member) -> Opti
             let reason =
                 "a watch stream did not return to the proxy's cache, which holds all its keys"
                     .to_owned();
-            run.violate(checks::PROXY_RETURNS, reason);
+            run.violate(checks::PROXY_RETURNS, [], reason);
             break;
         }
     }
@@ -164,7 +164,7 @@ async fn drop_streams(run: &RunContext, client: &Client, member: Member) -> Opti
             let reason = format!(
                 "watch streams stay open after their client has dropped them: {member} keeps most of {STREAMS}"
             );
-            run.violate(checks::STREAMS_END, reason);
+            run.violate(checks::STREAMS_END, [member], reason);
             break;
         }
         client.pause(RETRY_NS).await;

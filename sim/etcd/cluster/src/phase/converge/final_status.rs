@@ -3,13 +3,14 @@
 use mettle_world::member::Member;
 
 use crate::client::Client;
+use crate::outcome::Miss;
 use crate::phase::attempt::{Attempt, RETRY_NS};
 #[cfg(madsim)]
 use crate::show::Show as _;
 
 impl Attempt<'_> {
     /// Waits until every member reports no error and is healthy.
-    pub(super) async fn upkeep(&self, client: &Client, members: &[Member]) -> Result<(), String> {
+    pub(super) async fn upkeep(&self, client: &Client, members: &[Member]) -> Result<(), Miss> {
         let is_copy = |it: &&Member| self.run.role_of(**it) == mettle_observe::model::Role::Data;
         let has_one_copy = members.iter().filter(is_copy).count() == 1;
         for member in members {
@@ -27,7 +28,7 @@ impl Attempt<'_> {
                 }
                 let reason =
                     format!("Status at {member} reports an error with no fault active: {errors}");
-                self.retry(client, reason).await?;
+                self.retry(client, [*member], reason).await?;
             }
         }
         #[cfg(madsim)]
@@ -37,7 +38,7 @@ impl Attempt<'_> {
 
     /// Waits until a member's `Status` and `MemberList` agree on whether it is a learner. They may briefly differ at
     /// startup.
-    async fn is_listed_as_learner(&self, client: &Client, member: Member) -> Result<(), String> {
+    async fn is_listed_as_learner(&self, client: &Client, member: Member) -> Result<(), Miss> {
         let until_ns = self.run.now_ns() + self.run.spec.converge_ns;
         while self.run.now_ns() < until_ns {
             let Ok(listed) = client.member_list(member, true, self.call_ns()).await else {
@@ -51,7 +52,10 @@ impl Attempt<'_> {
             }
             client.pause(RETRY_NS).await;
         }
-        Err(format!("{member} is a voter in its MemberList but a learner in its Status"))
+        Err(Miss::on(
+            [member],
+            format!("{member} is a voter in its MemberList but a learner in its Status"),
+        ))
     }
 
     /// Waits until each member is listed with the client URL that it advertised at its last start.
@@ -60,7 +64,7 @@ impl Attempt<'_> {
         &self,
         client: &Client,
         members: &[Member],
-    ) -> Result<(), String> {
+    ) -> Result<(), Miss> {
         for (at, member) in members.iter().zip(members.iter().rev()) {
             loop {
                 let alternates = self.run.capabilities().takes_plan_settings;
@@ -74,7 +78,7 @@ impl Attempt<'_> {
                 let reason = format!(
                     "MemberList at {at} does not show {member} with client URL {url}: {listed}"
                 );
-                self.retry(client, reason).await?;
+                self.retry(client, [*at, *member], reason).await?;
             }
         }
         Ok(())

@@ -5,6 +5,7 @@ use mettle_world::member::Member;
 
 use crate::client::Client;
 use crate::outcome::Convergence;
+use crate::outcome::Miss;
 use crate::phase::attempt::Attempt;
 use crate::sabotage::sabotaged;
 
@@ -39,15 +40,14 @@ impl Attempt<'_> {
         members: &[Member],
         revision: i64,
     ) -> Result<i64, Convergence> {
-        let missed = |reason| Convergence::Missed { reason };
         let before = self.agree(client, members, revision).await?;
         if let Some(first) = members.first() {
-            self.progress(client, *first).await.map_err(missed)?;
+            self.progress(client, *first).await.map_err(Convergence::Missed)?;
         }
-        let revision = self.read(client, members).await.map_err(missed)?;
+        let revision = self.read(client, members).await.map_err(Convergence::Missed)?;
         let after = self.agree(client, members, revision).await?;
         match unchanged(&before, &after) {
-            Some(reason) => Err(Convergence::HashInsensitive { reason }),
+            Some(miss) => Err(Convergence::HashInsensitive(miss)),
             None => Ok(revision),
         }
     }
@@ -80,40 +80,41 @@ impl Attempt<'_> {
                     }
                     Err(status) => {
                         let why = status.message();
-                        missing = Some(format!(
-                            "HashKV at revision {revision} failed at {member}: {why}"
-                        ));
+                        let reason =
+                            format!("HashKV at revision {revision} failed at {member}: {why}");
+                        missing = Some(Miss::on([*member], reason));
                     }
                 }
             }
-            if let Some(reason) = first_pair(&states, State::contradicts) {
-                return Err(Convergence::HashesDiffer { reason });
+            if let Some(miss) = first_pair(&states, State::contradicts) {
+                return Err(Convergence::HashesDiffer(miss));
             }
             let missing = missing.or_else(|| first_pair(&states, State::differs));
-            let Some(reason) = missing else { return Ok(states) };
+            let Some(miss) = missing else { return Ok(states) };
             is_retry = states.iter().any(|state| state.compact_revision == revision);
-            self.retry(client, reason).await.map_err(|reason| Convergence::Missed { reason })?;
+            self.retry(client, miss.members, miss.reason).await.map_err(Convergence::Missed)?;
         }
     }
 }
 
 /// Returns a finding for the first member whose hash is unchanged after a put, at the same compact revision. Both
 /// lists have the same members in the same order.
-fn unchanged(before: &[State], after: &[State]) -> Option<String> {
+fn unchanged(before: &[State], after: &[State]) -> Option<Miss> {
     let (was, is) = before.iter().zip(after).find(|(was, is)| {
         was.revision < is.revision
             && was.compact_revision == is.compact_revision
             && was.hash == is.hash
     })?;
-    Some(format!(
+    let reason = format!(
         "{} returned the same hash {:08x} at revisions {} and {}, although a put changed the store in between",
         is.member, is.hash, was.revision, is.revision
-    ))
+    );
+    Some(Miss::on([is.member], reason))
 }
 
 /// Describes the first pair of members for which `apart` is true. All pairs are compared, because two members can
 /// conflict while the first member is comparable with neither.
-fn first_pair(states: &[State], apart: impl Fn(&State, &State) -> bool) -> Option<String> {
+fn first_pair(states: &[State], apart: impl Fn(&State, &State) -> bool) -> Option<Miss> {
     let (first, other) = states.iter().enumerate().find_map(|(place, first)| {
         Some((first, states[place + 1..].iter().find(|other| apart(first, other))?))
     })?;
@@ -122,7 +123,8 @@ fn first_pair(states: &[State], apart: impl Fn(&State, &State) -> bool) -> Optio
             "{member} has {hash:08x} (revision {revision}, compact revision {compact_revision})"
         )
     };
-    Some(format!("HashKV responses differ: {}, {}", describe(first), describe(other)))
+    let reason = format!("HashKV responses differ: {}, {}", describe(first), describe(other));
+    Some(Miss::on([first.member, other.member], reason))
 }
 
 #[cfg(test)]
@@ -150,7 +152,7 @@ mod tests {
     fn the_first_differing_pair_is_reported() {
         let states = states(&[(9, 4, 0xa), (9, 4, 0xa), (8, 4, 0xb), (7, 4, 0xc)]);
         assert_eq!(
-            first_pair(&states, State::differs).unwrap(),
+            first_pair(&states, State::differs).unwrap().reason,
             "HashKV responses differ: m1 has 0000000a (revision 9, compact revision 4), m3 has 0000000b \
              (revision 8, compact revision 4)"
         );
@@ -159,7 +161,7 @@ mod tests {
     #[test]
     fn all_pairs_are_compared() {
         let states = states(&[(9, 4, 0xa), (9, 5, 0xb), (9, 5, 0xc)]);
-        let told = first_pair(&states, State::contradicts).unwrap();
+        let told = first_pair(&states, State::contradicts).unwrap().reason;
         assert!(told.starts_with("HashKV responses differ: m2"), "{told}");
     }
 
@@ -167,7 +169,7 @@ mod tests {
     fn a_put_must_change_the_hash() {
         let (before, after) = (states(&[(9, 4, 1), (9, 4, 1)]), states(&[(10, 4, 2), (10, 4, 1)]));
         assert_eq!(
-            unchanged(&before, &after).unwrap(),
+            unchanged(&before, &after).unwrap().reason,
             "m2 returned the same hash 00000001 at revisions 9 and 10, although a put changed the store in between"
         );
         let compacted_further = states(&[(10, 6, 1), (10, 6, 1)]);

@@ -38,7 +38,7 @@ pub(super) async fn look(
     };
     while let Some(found) = members.iter().find_map(|it| run.observer.unsettled(*it, period(*it))) {
         if run.now_ns() >= left_ns + TIMEOUT_NS {
-            return run.violate(found.rule, found.reason);
+            return run.violate(found.rule, found.members, found.reason);
         }
         run.sleep_ns(RETRY_NS / 2).await;
     }

@@ -10,6 +10,7 @@ use mettle_world::member::Member;
 
 use crate::client::Client;
 use crate::generator::{LONGEST_TTL, build};
+use crate::outcome::Miss;
 use crate::phase::attempt::{Attempt, RETRY_NS};
 
 /// Maximum time from the end of a lease's TTL to its revocation. It allows for new leaders, each of which extends
@@ -28,7 +29,7 @@ const PASSED_NS: u64 = 3 * SECOND;
 impl Attempt<'_> {
     /// Grants a lease, attaches two keys in one transaction, and detaches one. Every member must then list the lease
     /// with the remaining key.
-    pub(super) async fn lease_is_listed(&self, client: &mut Client) -> Result<(), String> {
+    pub(super) async fn lease_is_listed(&self, client: &mut Client) -> Result<(), Miss> {
         let members = self.members();
         let Some(&first) = members.first() else { return Ok(()) };
         let queries_ns =
@@ -49,7 +50,7 @@ impl Attempt<'_> {
         self.call_until_ok(client, first, Request::Put(kept_value)).await?;
         for member in &members {
             while let Some(wrong) = self.missing_listing(client, *member, id, &kept).await {
-                Attempt { deadline_ns: until_ns, ..*self }.retry(client, wrong).await?;
+                Attempt { deadline_ns: until_ns, ..*self }.retry(client, [*member], wrong).await?;
             }
         }
         // A new leader restarts each lease's TTL, and polling can miss a leader change.
@@ -79,7 +80,7 @@ impl Attempt<'_> {
                     "{member} reported {} s of {} s remaining for lease {id:x}, {passed_s} s after its grant",
                     remaining.ttl, remaining.granted_ttl
                 );
-                return self.run.violate(checks::LEASE_COUNTS_DOWN, reason);
+                return self.run.violate(checks::LEASE_COUNTS_DOWN, [*member], reason);
             }
         }
     }
@@ -90,11 +91,14 @@ impl Attempt<'_> {
         client: &mut Client,
         member: Member,
         ttl: u64,
-    ) -> Result<i64, String> {
+    ) -> Result<i64, Miss> {
         let grant = LeaseGrantRequest { id: 0, ttl: ttl as i64 };
         match self.call_until_ok(client, member, Request::LeaseGrant(grant)).await? {
             Response::LeaseGrant(granted) => Ok(granted.id),
-            _ => Err(format!("{member} responded to LeaseGrant as to another request")),
+            _ => Err(Miss::on(
+                [member],
+                format!("{member} responded to LeaseGrant as to another request"),
+            )),
         }
     }
 
@@ -132,7 +136,7 @@ impl Attempt<'_> {
         client: &mut Client,
         member: Member,
         request: Request,
-    ) -> Result<Response, String> {
+    ) -> Result<Response, Miss> {
         loop {
             let called = client.call(member, request.clone(), self.call_ns()).await;
             if let Some(response) = called.response() {
@@ -141,12 +145,12 @@ impl Attempt<'_> {
             let error = called.error().unwrap_or_default();
             let reason =
                 format!("a request to {member} kept failing with no fault active: {error}");
-            self.retry(client, reason).await?;
+            self.retry(client, [member], reason).await?;
         }
     }
 
     /// Waits for the leases that outlast the generated ones, and revokes those that would take too long.
-    pub(super) async fn end_long_leases(&mut self, client: &mut Client) -> Result<(), String> {
+    pub(super) async fn end_long_leases(&mut self, client: &mut Client) -> Result<(), Miss> {
         let is_due = |_: &Member| self.run.recorder.may_have_lease_above(LONGEST_TTL);
         let Some(member) = self.members().first().copied().filter(is_due) else { return Ok(()) };
         let list = Request::LeaseLeases(LeaseLeasesRequest {});
@@ -171,8 +175,12 @@ impl Attempt<'_> {
                 client.call(member, revoke.clone(), self.call_ns()).await.error()
                 && !error.ends_with("lease not found")
             {
-                self.retry(client, format!("{member} did not revoke lease {id:x}: {error}"))
-                    .await?;
+                self.retry(
+                    client,
+                    [member],
+                    format!("{member} did not revoke lease {id:x}: {error}"),
+                )
+                .await?;
             }
         }
         client.pause(wait_s * SECOND).await;
@@ -181,7 +189,7 @@ impl Attempt<'_> {
     }
 
     /// Waits until all leases have expired, so that no expiry deletes keys during the later steps.
-    pub(super) async fn leases_expire(&self, client: &mut Client) -> Result<(), String> {
+    pub(super) async fn leases_expire(&self, client: &mut Client) -> Result<(), Miss> {
         let Some(&member) = self.members().first() else { return Ok(()) };
         let until_ns = self.run.now_ns() + LONGEST_TTL * SECOND + EXPIRY_WITHIN_NS;
         loop {
@@ -195,8 +203,11 @@ impl Attempt<'_> {
                 _ => called.error().unwrap_or_default(),
             };
             if self.run.now_ns() >= until_ns {
-                return Err(format!(
-                    "leases did not expire although none was renewed; LeaseLeases at {member}: {left}"
+                return Err(Miss::on(
+                    [member],
+                    format!(
+                        "leases did not expire although none was renewed; LeaseLeases at {member}: {left}"
+                    ),
                 ));
             }
             client.pause(5 * RETRY_NS).await;

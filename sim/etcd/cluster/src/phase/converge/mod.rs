@@ -42,6 +42,7 @@ use super::attempt::Attempt;
 use super::{Phase, Progress, Stage, Step};
 use crate::client::Client;
 use crate::outcome::Convergence;
+use crate::outcome::Miss;
 
 /// Starts every member, and waits until each makes progress.
 pub(super) const RECOVERY: Phase =
@@ -60,7 +61,7 @@ async fn recover(progress: &mut Progress<'_>) -> Step {
     attempt.recover(client, if has_tests { attempt.all() } else { attempt.members() }).await?;
     while run.model().awaits_caches() && run.recorder.cache_behind(i64::MAX).is_some() {
         let reason = "a watch cache does not follow the cluster's new epoch";
-        attempt.retry(client, reason.to_owned()).await?;
+        attempt.retry(client, [], reason.to_owned()).await?;
     }
     if run.model().is_any_impaired(&[Impairment::ChangingMembership], 0) {
         attempt.all_vote(client).await?;
@@ -82,7 +83,7 @@ async fn agree(progress: &mut Progress<'_>) -> Step {
     }
     let members = attempt.members();
     if members.is_empty() {
-        return Err("all members are permanently down".to_owned());
+        return Err(Miss::on([], "all members are permanently down".to_owned()));
     }
     #[cfg(madsim)]
     if run.capabilities().serves_library_streams {
@@ -132,7 +133,7 @@ const QUIESCED_NS: u64 = 2_000 * MILLISECOND;
 
 impl Attempt<'_> {
     /// Waits until every learner has been promoted to voter.
-    pub(super) async fn all_vote(&self, client: &Client) -> Result<(), String> {
+    pub(super) async fn all_vote(&self, client: &Client) -> Result<(), Miss> {
         let Some(&member) = self.members().first() else { return Ok(()) };
         loop {
             let missing = match client.member_list(member, true, self.call_ns()).await {
@@ -156,17 +157,17 @@ impl Attempt<'_> {
                 }
                 Err(status) => format!("MemberList failed at {member}: {}", status.message()),
             };
-            self.retry(client, missing).await?;
+            self.retry(client, [member], missing).await?;
         }
     }
 
     /// Waits until every watch cache has reached `revision`, and an arbiter has applied what is committed.
-    async fn followers(&self, client: &Client, revision: i64) -> Result<(), String> {
+    async fn followers(&self, client: &Client, revision: i64) -> Result<(), Miss> {
         while let Some((number, reached)) = self.run.recorder.cache_behind(revision) {
             let reason = format!(
                 "the watch cache of {number} is at revision {reached}, expected {revision}"
             );
-            self.retry(client, reason).await?;
+            self.retry(client, [], reason).await?;
         }
         self.arbiter_catches_up(client).await
     }
@@ -177,7 +178,7 @@ impl Attempt<'_> {
         client: &Client,
         members: &[Member],
         revision: i64,
-    ) -> Result<(), String> {
+    ) -> Result<(), Miss> {
         if !self.run.spec.traffic.evidence {
             return Ok(());
         }
@@ -189,7 +190,7 @@ impl Attempt<'_> {
                 "the watch on all keys at {member} received events only up to revision \
                      {delivered}, expected {revision}"
             );
-            self.retry(client, reason).await?;
+            self.retry(client, [*member], reason).await?;
         }
     }
 }

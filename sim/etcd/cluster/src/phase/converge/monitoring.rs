@@ -20,9 +20,11 @@ impl Attempt<'_> {
             while let Err(wrong) = self.compare_pages(client, member).await
                 && self.members().contains(&member)
             {
-                if let Err(reason) = self.retry(client, format!("at {member}, {wrong}")).await {
+                if let Err(miss) =
+                    self.retry(client, [member], format!("at {member}, {wrong}")).await
+                {
                     if !self.run.excuses_outage(checks::MONITORING) {
-                        self.run.violate(checks::MONITORING, reason);
+                        self.run.violate(checks::MONITORING, miss.members, miss.reason);
                     }
                     return;
                 }

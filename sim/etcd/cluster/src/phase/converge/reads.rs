@@ -6,6 +6,7 @@ use mettle_world::member::Member;
 use crate::client::Client;
 use crate::client::snapshot::all_keys;
 use crate::generator::paging::next_page;
+use crate::outcome::Miss;
 use crate::phase::attempt::Attempt;
 
 /// Maximum number of keys per page of a serializable read.
@@ -17,7 +18,7 @@ impl Attempt<'_> {
         &mut self,
         client: &mut Client,
         members: &[Member],
-    ) -> Result<i64, String> {
+    ) -> Result<i64, Miss> {
         let mut revision = 0;
         for member in members {
             loop {
@@ -32,7 +33,7 @@ impl Attempt<'_> {
                     let error = called.error().unwrap_or_default();
                     format!("no read of all keys through {member} succeeded; last error: {error}")
                 };
-                self.retry(client, missing).await?;
+                self.retry(client, [*member], missing).await?;
             }
         }
         Ok(revision)
@@ -45,7 +46,7 @@ impl Attempt<'_> {
         client: &mut Client,
         member: Member,
         revision: i64,
-    ) -> Result<(), String> {
+    ) -> Result<(), Miss> {
         let compacted = self.run.recorder.compacted();
         let older = (compacted + 1).midpoint(revision);
         for at in [0, revision, older.max(compacted + 1).min(revision)] {
@@ -55,7 +56,7 @@ impl Attempt<'_> {
     }
 
     /// Reads a member's store page by page at revision `at`, where 0 means the current revision.
-    async fn pages(&self, client: &mut Client, member: Member, at: i64) -> Result<(), String> {
+    async fn pages(&self, client: &mut Client, member: Member, at: i64) -> Result<(), Miss> {
         let first = RangeRequest { limit: PAGE, revision: at, serializable: true, ..all_keys() };
         let mut next = Some(first);
         while let Some(page) = next.clone().map(Request::Range) {
@@ -73,7 +74,7 @@ impl Attempt<'_> {
                 break;
             }
             let reason = format!("no serializable read at {member} succeeded; last error: {error}");
-            self.retry(client, reason).await?;
+            self.retry(client, [member], reason).await?;
         }
         Ok(())
     }

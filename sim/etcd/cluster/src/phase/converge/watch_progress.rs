@@ -4,10 +4,10 @@
 
 use futures_util::future::join_all;
 use mettle_checker::history::{Blob, WatchCreateRequest};
+use mettle_observe::violation::Violation;
 use mettle_scenarios::checks;
 use mettle_world::member::Member;
 
-use crate::client::recorder::Breach;
 use crate::client::{Act, Client, TimedAct, WatchOver, WatchSession, WatcherProgress};
 
 /// Returns the watchers to create, as (member, whether it sends a progress request). Each member gets one that sends a
@@ -38,7 +38,12 @@ pub(super) async fn listen(
             left.push(member);
         }
         if let Some(reason) = find_violation(member, sends_request, &heard, revision) {
-            client.recorder().broken(Breach { rule, reason, at_ns: client.now_ns() });
+            client.recorder().broken(Violation {
+                rule,
+                members: vec![member],
+                reason,
+                at_ns: client.now_ns(),
+            });
         }
     }
     left

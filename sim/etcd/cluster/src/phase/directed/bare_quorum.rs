@@ -11,6 +11,7 @@ use mettle_world::stream::{FaultId, Stream};
 use super::test::{Abort, Outcome, Test};
 use crate::client::Client;
 use crate::context::RunContext;
+use crate::outcome::Miss;
 use crate::phase::attempt::Attempt;
 
 const FREEZE: FaultId = FaultId(DirectedTest::BareQuorum.id());
@@ -53,7 +54,7 @@ impl MinimalQuorum {
     }
 
     /// Writes through each member of the quorum. The error describes the write that did not succeed in time.
-    pub async fn progress(&self, run: &RunContext, client: &mut Client) -> Result<(), String> {
+    pub async fn progress(&self, run: &RunContext, client: &mut Client) -> Result<(), Miss> {
         self.writes(run, client, "after the faults were healed").await?;
         let tries_transfer =
             run.environment.streams_now().open("converge heir", 0, 0).below(3) == 0;
@@ -68,18 +69,17 @@ impl MinimalQuorum {
         Ok(())
     }
 
-    async fn writes(
-        &self,
-        run: &RunContext,
-        client: &mut Client,
-        after: &str,
-    ) -> Result<(), String> {
+    async fn writes(&self, run: &RunContext, client: &mut Client, after: &str) -> Result<(), Miss> {
         let running =
             self.members.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ");
         let mut attempt = Attempt { run, deadline_ns: 0, puts: 0 };
         let result = attempt.recover(client, self.members.clone()).await;
-        result
-            .map_err(|why| format!("{after}, with {running} running and all others frozen: {why}"))
+        result.map_err(|Miss { members, reason }| {
+            Miss::on(
+                members,
+                format!("{after}, with {running} running and all others frozen: {reason}"),
+            )
+        })
     }
 
     /// Resumes or starts all members.

@@ -28,7 +28,12 @@ pub(crate) async fn leader_transfer(test: &mut Test<'_>, client: &mut Client) ->
             "MoveLeader from {leader} to {successor} took {took_ms} ms to {outcome}; expected at most \
                  {limit_ms} ms plus network latency"
         );
-        test.run.verify(checks::TRANSFER_PROMPT, took_ms <= limit_ms + network_ms, reason);
+        test.run.verify(
+            checks::TRANSFER_PROMPT,
+            [leader, successor],
+            took_ms <= limit_ms + network_ms,
+            reason,
+        );
         let Err(status) = result else { return Ok(()) };
         // Do not retry if the leader has changed.
         if test.run.observer.leader() != Some(leader) {
@@ -36,7 +41,7 @@ pub(crate) async fn leader_transfer(test: &mut Test<'_>, client: &mut Client) ->
         }
         let why = status.message();
         let reason = format!("{leader} did not transfer leadership to {successor}: {why}");
-        test.retry(client, reason).await?;
+        test.retry(client, [leader, successor], reason).await?;
     }
 }
 
@@ -47,7 +52,7 @@ pub(crate) async fn defragment(test: &mut Test<'_>, client: &mut Client) -> Outc
         let from_ns = test.run.now_ns();
         while let Err(status) = client.defragment(*member, TIMEOUT_NS).await {
             let reason = format!("Defragment failed at {member}: {}", status.message());
-            test.retry(client, reason).await?;
+            test.retry(client, [*member], reason).await?;
         }
         let now_ns = test.run.now_ns();
         test.run.ledger.asked("defragmentation", *member, from_ns, now_ns);

@@ -20,6 +20,7 @@ use super::attempt::{Attempt, RETRY_NS};
 use super::{Phase, Progress, Stage, Step};
 use crate::client::Client;
 use crate::context::RunContext;
+use crate::outcome::Miss;
 pub use bare_quorum::MinimalQuorum;
 #[cfg(madsim)]
 pub use simulated::Isolation;
@@ -149,18 +150,14 @@ impl Attempt<'_> {
     }
 
     /// Runs the tests in order. Each gets a span in the timeline, or a reason why it was skipped.
-    async fn directed(
-        &mut self,
-        client: &mut Client,
-        tests: &[DirectedTest],
-    ) -> Result<(), String> {
+    async fn directed(&mut self, client: &mut Client, tests: &[DirectedTest]) -> Result<(), Miss> {
         for &test in tests {
             match self.run_test(client, test).await {
                 Ok(()) => {}
                 Err(Abort::Needs(what)) => {
                     self.run.ledger.explain(test.id(), &format!("it needs {what}"));
                 }
-                Err(Abort::Failed(reason)) => return Err(reason),
+                Err(Abort::Failed(miss)) => return Err(miss),
             }
         }
         Ok(())

@@ -12,6 +12,7 @@ use mettle_world::stream::{FaultId, Stream};
 
 use crate::client::Client;
 use crate::context::RunContext;
+use crate::outcome::Miss;
 use crate::phase::attempt::Attempt;
 
 /// Why a test ended early.
@@ -19,12 +20,12 @@ pub(crate) enum Abort {
     /// It is skipped because it lacks this.
     Needs(&'static str),
     /// The cluster did not recover.
-    Failed(String),
+    Failed(Miss),
 }
 
-impl From<String> for Abort {
-    fn from(reason: String) -> Abort {
-        Abort::Failed(reason)
+impl From<Miss> for Abort {
+    fn from(miss: Miss) -> Abort {
+        Abort::Failed(miss)
     }
 }
 

@@ -211,7 +211,8 @@ impl Drill {
         let file = match offline {
             Some(file) => file,
             None => {
-                self.retry(MUST_SERVE, &format!("{source} sends no snapshot"), download).await?
+                self.retry(MUST_SERVE, source, &format!("{source} sends no snapshot"), download)
+                    .await?
             }
         };
         let options =
@@ -261,7 +262,11 @@ impl Drill {
         } else {
             (BACKUP_RESTORED, self.operator.save(source, spare).await)
         };
-        let saved = saved.ok_or((check, format!("the directory of {source} cannot be saved")))?;
+        let saved = saved.ok_or((
+            check,
+            Some(source),
+            format!("the directory of {source} cannot be saved"),
+        ))?;
         Ok((saved.writes_left == 0).then_some(saved.file))
     }
 
@@ -291,11 +296,15 @@ impl Drill {
         self.step(format!("restore {member} as history {history}"));
         self.operator.set_flags(member, flags.clone());
         if is_used && self.operator.restore(member, &backup.file, backup.options).await.is_ok() {
-            return Err((MUST_REFUSE, format!("a restore overwrote the directory of {member}")));
+            return Err((
+                MUST_REFUSE,
+                Some(member),
+                format!("a restore overwrote the directory of {member}"),
+            ));
         }
         self.wipe(member);
         let restored = self.operator.restore(member, &backup.file, backup.options).await;
-        restored.map_err(|why| (BACKUP_RESTORED, why))?;
+        restored.map_err(|why| (BACKUP_RESTORED, Some(member), why))?;
         if history > 0 {
             self.other_foundings.insert(history, flags.clone());
         }

@@ -27,6 +27,7 @@ impl Drill {
     pub(super) async fn retry<T>(
         &mut self,
         check: &'static str,
+        member: Member,
         failure: &str,
         attempt: impl AsyncFn(&Drill) -> Result<T, Status>,
     ) -> Outcome<T> {
@@ -40,6 +41,7 @@ impl Drill {
                     let why = status.message().to_owned() + &exit.unwrap_or_default();
                     return Err((
                         check,
+                        Some(member),
                         format!("{failure} within {} s ({why})", limit_ns / SECOND),
                     ));
                 }

@@ -224,6 +224,7 @@ impl Drill {
             if response.is_ok_and(|range| range.kvs.first().map(|kv| &kv.value[..]) != latest) {
                 return Err((
                     SAME_CONTENTS,
+                    Some(*member),
                     format!("{member} serves without the latest acknowledged write"),
                 ));
             }

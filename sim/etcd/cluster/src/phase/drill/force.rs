@@ -169,7 +169,10 @@ impl Drill {
                 Err(_) if drill.exits.iter().any(|(exited, _)| *exited == member) => Ok(0),
                 Err(status) => Err::<_, Status>(status),
             };
-            if self.retry(MUST_SERVE, &format!("{member} neither runs nor exits"), list).await? == 1
+            if self
+                .retry(MUST_SERVE, member, &format!("{member} neither runs nor exits"), list)
+                .await?
+                == 1
             {
                 self.leave_only(member);
                 break;

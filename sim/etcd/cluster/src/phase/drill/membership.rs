@@ -173,9 +173,10 @@ impl Drill {
             }
         };
         let due = if refusal.is_some() { "refused" } else { "accepted" };
-        let is_made = self.retry(check, &format!("a {} is not {due}", row.text()), attempt).await?;
+        let is_made =
+            self.retry(check, at, &format!("a {} is not {due}", row.text()), attempt).await?;
         if is_made && refusal.is_some() {
-            return Err((check, format!("a {} was accepted", row.text())));
+            return Err((check, Some(at), format!("a {} was accepted", row.text())));
         }
         if is_made {
             // Let every running member apply it.

@@ -62,7 +62,7 @@ const MEMBERS_MAX: usize = 5;
 const INCIDENTS: u32 = 6;
 
 /// An error is a violated check, with the reason. It ends the drill.
-type Outcome<T = ()> = Result<T, (&'static str, String)>;
+type Outcome<T = ()> = Result<T, (&'static str, Option<Member>, String)>;
 
 struct Drill {
     run: RunContext,
@@ -139,8 +139,12 @@ async fn run_all(run: &RunContext) {
         // The observer's finding is nearer to the cause than what the oracle makes of it.
         let outcome = drill.check_observer().and(outcome);
         run.observer.end_drill();
-        if let Err((check, reason)) = outcome {
-            run.violate(check, format!("{reason}; in a drill, after: {}", drill.steps.join(", ")));
+        if let Err((check, member, reason)) = outcome {
+            run.violate(
+                check,
+                member,
+                format!("{reason}; in a drill, after: {}", drill.steps.join(", ")),
+            );
         }
         // The cleanup is not among the events that led to a violation.
         drill.is_over = true;
@@ -401,7 +405,7 @@ impl Drill {
         self.run
             .observer
             .take_drill_violation()
-            .map_or(Ok(()), |found| Err((found.rule, found.reason)))
+            .map_or(Ok(()), |found| Err((found.rule, found.members.first().copied(), found.reason)))
     }
 
     /// Gives a member the flags that `member add` prints.

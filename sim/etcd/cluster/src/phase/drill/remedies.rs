@@ -123,11 +123,20 @@ impl Drill {
             drill.message_of(reader).ok_or_else(|| Status::unknown("no message"))
         };
         let message = self
-            .retry(SAYS_WHY, &format!("{reader} does not say why it does not serve"), printed)
+            .retry(
+                SAYS_WHY,
+                reader,
+                &format!("{reader} does not say why it does not serve"),
+                printed,
+            )
             .await?;
         self.run.count_case(SAYS_WHY);
         let unknown = |phrase| {
-            (SAYS_WHY, format!("{reader} advises {phrase:?}, which is no step of the manual"))
+            (
+                SAYS_WHY,
+                Some(reader),
+                format!("{reader} advises {phrase:?}, which is no step of the manual"),
+            )
         };
         let mut remedies = advice::read(&message).map_err(unknown)?;
         remedies.retain(|remedy| self.is_the_case(reader, remedy.when));
@@ -148,7 +157,11 @@ impl Drill {
             }
             return self.carry_out(&remedy, procedure).await;
         }
-        Err((SAYS_WHY, format!("{reader} prints no remedy for its situation: {message}")))
+        Err((
+            SAYS_WHY,
+            Some(reader),
+            format!("{reader} prints no remedy for its situation: {message}"),
+        ))
     }
 
     async fn carry_out(&mut self, remedy: &Remedy, mut procedure: Procedure) -> Outcome {
@@ -160,6 +173,7 @@ impl Drill {
         if steps.iter().any(moves) && !discards {
             return Err((
                 SAYS_WHY,
+                Some(reader),
                 format!("{reader} advises to move data away, and does not say what that loses"),
             ));
         }
@@ -276,8 +290,11 @@ impl Drill {
     }
 
     async fn restore_voters(&mut self, procedure: &mut Procedure) -> Outcome {
-        let backup =
-            procedure.backup.take().ok_or((BACKUP_RESTORED, "no snapshot was saved".to_owned()))?;
+        let backup = procedure.backup.take().ok_or((
+            BACKUP_RESTORED,
+            None,
+            "no snapshot was saved".to_owned(),
+        ))?;
         let is_founder = |node: &Node| {
             node.is_voter || node.directory == Directory::Removed && node.role != Role::Replica
         };

@@ -42,12 +42,13 @@ impl Drill {
         }
         let list = async |drill: &Drill| drill.members(member, true).await;
         let listed = self
-            .retry(MUST_SERVE, &format!("{member} does not serve its new cluster"), list)
+            .retry(MUST_SERVE, member, &format!("{member} does not serve its new cluster"), list)
             .await?;
         self.run.count_case(SAME_CONTENTS);
         if !listed.iter().any(|listed| listed.peer_urls == [peer_url(partner)]) {
             return Err((
                 SAME_CONTENTS,
+                Some(member),
                 format!("{member} has joined the old cluster, which its flags do not name"),
             ));
         }
@@ -76,6 +77,8 @@ impl Drill {
                 )
                 .await
         };
-        self.retry(MUST_SERVE, &format!("{partner} does not add {member}"), add).await.map(drop)
+        self.retry(MUST_SERVE, partner, &format!("{partner} does not add {member}"), add)
+            .await
+            .map(drop)
     }
 }

@@ -74,7 +74,11 @@ impl Drill {
             let is_stuck =
                 reason.contains(NEEDS_OPERATOR) && self.situation.voters() < 3 && all_respond;
             if !(self.repairing.contains(&member) && (reason.contains(RESTARTS) || is_stuck)) {
-                return Err((MUST_SERVE, format!("{member} exited without a cause: {reason}")));
+                return Err((
+                    MUST_SERVE,
+                    Some(member),
+                    format!("{member} exited without a cause: {reason}"),
+                ));
             }
         }
         for member in self.running() {
@@ -96,7 +100,7 @@ impl Drill {
         self.run.count_case(MUST_SERVE);
         let who = format!("{member} ({})", row.text());
         let list = async |drill: &Drill| drill.members(member, true).await;
-        let listed = self.retry(MUST_SERVE, &format!("{who} does not serve"), list).await?;
+        let listed = self.retry(MUST_SERVE, member, &format!("{who} does not serve"), list).await?;
         let node = self.node(member);
         match row {
             Row::Unreached | Row::RestoredAlone | Row::IgnoresOtherId => {}
@@ -127,7 +131,7 @@ impl Drill {
                 listed.show(),
                 expected.show()
             );
-            return Err((SAME_CONTENTS, reason));
+            return Err((SAME_CONTENTS, Some(member), reason));
         }
         if !self.compared.insert(member) || node.role == Role::Arbiter {
             return Ok(());
@@ -135,13 +139,14 @@ impl Drill {
         self.run.count_case(SAME_CONTENTS);
         let difference = self.read(member).await?.difference(&source);
         difference.map_or(Ok(()), |it| {
-            Err((SAME_CONTENTS, format!("{who} differs from its source in {it}")))
+            Err((SAME_CONTENTS, Some(member), format!("{who} differs from its source in {it}")))
         })
     }
 
     pub(super) async fn read(&mut self, member: Member) -> Outcome<Contents> {
         let read = async |it: &Drill| it.within(3 * SECOND, Contents::read(it.at(member), 0)).await;
-        self.retry(MUST_SERVE, &format!("{member} does not return its contents"), read).await
+        self.retry(MUST_SERVE, member, &format!("{member} does not return its contents"), read)
+            .await
     }
 
     async fn is_refused(&mut self, member: Member, row: Row, text: &str) -> Outcome {
@@ -156,7 +161,7 @@ impl Drill {
             }
         };
         let failure = format!("{member} ({}) is not refused", row.text());
-        let message = self.retry(MUST_REFUSE, &failure, exits).await?;
+        let message = self.retry(MUST_REFUSE, member, &failure, exits).await?;
         self.refusals.extend(message.map(|message| (member, message)));
         self.stop_by(member, Stop::Kill).await;
         Ok(())
@@ -172,11 +177,17 @@ impl Drill {
             let silent = waiting.iter().find(|(member, _)| !drill.has_explained(*member));
             silent.map_or(Ok(()), |(it, row)| Err(Status::unknown(format!("{it}: {}", row.text()))))
         };
-        let explained = self.retry(SAYS_WHY, "a member does not log why it waits", explains).await;
+        let explained = self
+            .retry(SAYS_WHY, waiting[0].0, "a member does not log why it waits", explains)
+            .await;
         let reads = join_all(waiting.iter().map(|(member, _)| self.members(*member, true))).await;
         self.run.count_case(MUST_WAIT);
         if let Some(((member, row), _)) = waiting.iter().zip(reads).find(|(_, read)| read.is_ok()) {
-            return Err((MUST_WAIT, format!("{member} ({}) serves, but must wait", row.text())));
+            return Err((
+                MUST_WAIT,
+                Some(*member),
+                format!("{member} ({}) serves, but must wait", row.text()),
+            ));
         }
         self.run.count_case(SAYS_WHY);
         explained
@@ -192,7 +203,7 @@ impl Drill {
             Ok(_) => Err(Status::unknown("it lists its members")),
         };
         let failure = format!("{member} ({}) does not report a conflict", row.text());
-        self.retry(SAYS_WHY, &failure, reports).await?;
+        self.retry(SAYS_WHY, member, &failure, reports).await?;
         if self.node(member).is_alone() {
             self.node(member).directory = Directory::InConflict;
         }
@@ -226,6 +237,10 @@ impl Drill {
         if image.files().any(|(_, bytes)| bytes.windows(marker.len()).any(is_it)) {
             return Ok(());
         }
-        Err((checks::LAST_COPY, format!("{member} has deleted a write that the cluster may lack")))
+        Err((
+            checks::LAST_COPY,
+            Some(member),
+            format!("{member} has deleted a write that the cluster may lack"),
+        ))
     }
 }

@@ -55,7 +55,8 @@ impl Drill {
             at.write(Request::Put(put)).await
         };
         let mark = async |drill: &Drill| drill.within(CALL_NS, mark(drill.at(at))).await;
-        let mut header = self.retry(MUST_SERVE, &format!("{at} accepts no write"), mark).await?;
+        let mut header =
+            self.retry(MUST_SERVE, at, &format!("{at} accepts no write"), mark).await?;
         // Some of these are invalid. Only their effect matters.
         for _ in 0..stream.between(1, 5) {
             let changed = change(self.at(at), header, &mut stream);

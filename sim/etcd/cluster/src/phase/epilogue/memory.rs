@@ -68,6 +68,6 @@ async fn check(rig: &Rig, request: &str, response_bytes: usize) {
             allowed >> 10
         );
         // Unlike a session's other failures, this one has no excuse in a slow or refused request.
-        rig.run.verify(checks::MEMORY_BOUNDED, bytes <= allowed, reason);
+        rig.run.verify(checks::MEMORY_BOUNDED, [rig.member], bytes <= allowed, reason);
     }
 }

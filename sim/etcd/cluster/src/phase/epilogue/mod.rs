@@ -188,7 +188,11 @@ async fn conduct(run: &RunContext, step: Step, check: &'static str, session: Scr
                 "{id} after the history, because the cluster delayed or refused a request"
             ));
         } else {
-            run.violate(check, format!("{}; in the epilogue's test {step}", failure.reason));
+            run.violate(
+                check,
+                [member],
+                format!("{}; in the epilogue's test {step}", failure.reason),
+            );
         }
     }
     vanish(run, &node, None);
@@ -197,7 +201,7 @@ async fn conduct(run: &RunContext, step: Step, check: &'static str, session: Scr
         && let Some(failure) = lasting_overload(run, member).await
         && incidents() == before
     {
-        run.violate(checks::MEMBER_BASELINE, failure.reason);
+        run.violate(checks::MEMBER_BASELINE, [member], failure.reason);
     }
 }
 

@@ -170,7 +170,12 @@ fn run_and_check(
     let evidence = Evidence { plan: spec.plan(), records: &history.records, facts: &outcome.facts };
     for rule in &subject.invariants {
         if let Some(Broken { at_ns, reason }) = rule.check(&evidence) {
-            outcome.violations.push(Violation { rule: rule.name(), reason, at_ns });
+            outcome.violations.push(Violation {
+                rule: rule.name(),
+                members: Vec::new(),
+                reason,
+                at_ns,
+            });
         }
     }
     let context = verdict::context(spec, &outcome, &history.records, ledger.model(), target);

@@ -30,6 +30,7 @@ use crate::client::recorder::Recorder;
 use crate::client::{Client, ClientEnv, WatchOver, WatchSession, WatcherProgress};
 use crate::error::HarnessError;
 use crate::generator::build;
+use crate::outcome::Miss;
 use crate::outcome::{Convergence, Outcome};
 use crate::target::real::Endpoints;
 
@@ -126,7 +127,7 @@ async fn stages(run: Arc<Shared>, cluster: &Endpoints) -> Result<(Outcome, i64),
         operations: run.recorder.operations(),
         records: run.recorder.take(),
         timeline: Timeline { end_ns: run.now_ns(), ..Timeline::default() },
-        convergence: convergence.unwrap_or_else(|reason| Convergence::Missed { reason }),
+        convergence: convergence.unwrap_or_else(|reason| Convergence::Missed(Miss::on([], reason))),
         ..Outcome::default()
     };
     if let Err(error) = run.clean_up().await {

@@ -34,7 +34,7 @@ fn good() -> (Outcome, Report) {
 
 fn stale_read(evidence: Vec<u64>) -> Check {
     let (checker, reason) = ("kv.stale_read", "old".to_owned());
-    check(Ruling::Broken(Broken { checker, reason, evidence, revision: None }))
+    check(Ruling::Broken(Broken { checker, anomaly: None, reason, evidence, revision: None }))
 }
 
 fn check(verdict: Ruling) -> Check {
@@ -85,10 +85,15 @@ fn what_is_broken_comes_first_and_too_little_last() {
         evidence: vec![4],
     })));
     assert_eq!(status_and_check(&outcome, &report), (Status::Unknown, "kv.search".to_owned()));
-    outcome.convergence = Convergence::Missed { reason: "no leader".to_owned() };
+    outcome.convergence = Convergence::Missed(Miss::on([], "no leader".to_owned()));
     assert_eq!(status_and_check(&outcome, &report), (Status::NoConvergence, "converge".to_owned()));
     let reason = "two leaders".to_owned();
-    outcome.violations.push(Violation { rule: "one leader per term", reason, at_ns: 9 });
+    outcome.violations.push(Violation {
+        rule: "one leader per term",
+        members: Vec::new(),
+        reason,
+        at_ns: 9,
+    });
     assert_eq!(status_and_check(&outcome, &report).1, "observe.one_leader_per_term");
     report.checks.push(stale_read(vec![1, 2]));
     let all = judged(&outcome, &report).unwrap().findings;
@@ -110,7 +115,8 @@ fn violations_are_ordered_by_time_with_availability_last() {
     let service = [ServiceCheck { name: "service.latency", examined: 1, finding: Some(finding) }];
     let mut names = |at_ns: u64| {
         let reason = "two leaders".to_owned();
-        outcome.violations = vec![Violation { rule: "one leader per term", reason, at_ns }];
+        outcome.violations =
+            vec![Violation { rule: "one leader per term", members: Vec::new(), reason, at_ns }];
         let judged = CheckResults { service: &service, records: &records, ..results(&report) };
         let findings = verdict(&(&plan()).into(), &outcome, &judged).unwrap().findings;
         findings.into_iter().map(|finding| finding.checker).collect::<Vec<_>>()
@@ -136,7 +142,7 @@ fn a_panic_in_a_member_is_broken_and_one_outside_is_an_error_of_the_harness() {
 #[test]
 fn hashes_that_differ_are_a_broken_guarantee() {
     let (mut outcome, report) = good();
-    outcome.convergence = Convergence::HashesDiffer { reason: "m1 1, m2 2".to_owned() };
+    outcome.convergence = Convergence::HashesDiffer(Miss::on([], "m1 1, m2 2".to_owned()));
     assert_eq!(status_and_check(&outcome, &report), (Status::Broken, "hashes_agree".to_owned()));
 }
 

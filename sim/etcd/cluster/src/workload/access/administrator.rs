@@ -117,7 +117,7 @@ impl Actor {
         let error = result.as_ref().map_or_else(Status::message, |_| "OK");
         if result.is_ok() || error.contains("root user") {
             let reason = format!("an early AuthEnable returned {error:?}; expected {expected:?}");
-            self.run.verify(checks::AUTH_RESPONSE, error.ends_with(expected), reason);
+            self.run.verify(checks::AUTH_RESPONSE, [], error.ends_with(expected), reason);
         }
         Ok(())
     }
@@ -227,7 +227,7 @@ impl Actor {
                     (at, call_ns),
                     checks::AUTH_SET_UP,
                 );
-            run.verify(checks::AUTH_SET_UP, holds, reason);
+            run.verify(checks::AUTH_SET_UP, [at], holds, reason);
         }
         if result.as_ref().is_err_and(never_sent)
             || is_stale_token(error)

@@ -129,7 +129,7 @@ impl Actor {
         if let Some(stored) = self.get(key).await? {
             let what = self.describe("Proclaim");
             let reason = format!("a leader's key lost its lease: {key} after {what}");
-            self.run.verify(checks::LOCK_KEEPS_LEASE, stored.lease == lease, reason);
+            self.run.verify(checks::LOCK_KEEPS_LEASE, [], stored.lease == lease, reason);
         }
         self.implied(leave(key, Some(rev)))(true);
         self.call(ResignRequest { leader: Some(leader) }).await.map(drop)
@@ -174,7 +174,7 @@ impl Actor {
                     "a waiter that gave up is still queued: {key} exists {waited_ms} ms \
                      after {what} was cancelled"
                 );
-                self.run.verify(checks::LOCK_WAITER_LEAVES, is_gone || !is_late, reason);
+                self.run.verify(checks::LOCK_WAITER_LEAVES, [], is_gone || !is_late, reason);
                 if is_gone || is_late {
                     break;
                 }

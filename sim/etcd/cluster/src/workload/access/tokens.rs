@@ -34,7 +34,7 @@ pub(super) async fn keep_valid(run: RunContext, name: &str) {
                 let reason = format!(
                     "a token in use became invalid: {member} rejected that of {name} {ms} ms after accepting it"
                 );
-                run.violate(checks::AUTH_TOKEN_KEPT, reason);
+                run.violate(checks::AUTH_TOKEN_KEPT, [member], reason);
             }
         }
         let call_ns = actor.now_ns();
@@ -84,7 +84,7 @@ impl Actor {
     pub(super) async fn expect_rejected(&self, token: HeaderValue, why: &str) {
         if let Some(is_accepted) = self.accepts(token).await {
             let reason = format!("a token that was {why} is accepted: at {}", self.member);
-            self.run.verify(checks::AUTH_TOKEN_ENDS, !is_accepted, reason);
+            self.run.verify(checks::AUTH_TOKEN_ENDS, [self.member], !is_accepted, reason);
         }
     }
 
@@ -109,7 +109,7 @@ impl Actor {
                 let reason =
                     format!("a token outlived its TTL without being used: at {}", self.member);
                 let holds = is_expired || self.excuses_clock(login_ns, checks::AUTH_TOKEN_ENDS);
-                self.run.verify(checks::AUTH_TOKEN_ENDS, holds, reason);
+                self.run.verify(checks::AUTH_TOKEN_ENDS, [self.member], holds, reason);
             }
             self.move_on();
         }
@@ -130,7 +130,7 @@ impl Actor {
                 "the gateway served a client whose certificate has a common name: at {}",
                 self.member
             );
-            self.run.verify(checks::AUTH_DECISION, is_rejected, reason);
+            self.run.verify(checks::AUTH_DECISION, [self.member], is_rejected, reason);
         }
     }
 }

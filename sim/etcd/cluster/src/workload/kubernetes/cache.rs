@@ -180,7 +180,7 @@ impl ApiServer<'_> {
             let reason = format!(
                 "{member} served a read at revision {revision}, but after 3 s of progress requests its watch was at {reached}"
             );
-            run.verify(PROGRESS, reached >= revision, reason);
+            run.verify(PROGRESS, [member], reached >= revision, reason);
         }
         (reached >= revision).then_some(())
     }
@@ -206,7 +206,7 @@ impl ApiServer<'_> {
             "a list and a watch left a cache at revision {revision} that differs from {at} in {}",
             key.as_deref().unwrap_or_default()
         );
-        self.run.verify(CACHE, key.is_none(), reason);
+        self.run.verify(CACHE, [at], key.is_none(), reason);
         self.run.ledger.effect(self.planned.id, Effect::Seen);
         Some(())
     }

@@ -141,7 +141,7 @@ impl Calls {
             return Err(format!("it {result}, after an earlier call was not sent"));
         }
         let reason = format!("{what}, but {}", defect.as_deref().unwrap_or(""));
-        self.run.verify(checks::RPC_EXPECTED, defect.is_none(), reason);
+        self.run.verify(checks::RPC_EXPECTED, [], defect.is_none(), reason);
         Ok(())
     }
 

@@ -211,12 +211,12 @@ impl Calls {
         match decision.filter(|(sent, _)| *sent == state.policy.sent) {
             Some((_, Some(lack))) if reply.is_ok() || is_denied => {
                 let reason = format!("a request was allowed without {lack}: {what}");
-                self.run.verify(checks::RPC_PERMISSION, is_denied, reason);
+                self.run.verify(checks::RPC_PERMISSION, [at], is_denied, reason);
             }
             Some((_, None)) if reply.is_ok() || is_denied => {
                 let reason =
                     format!("a request was denied although its user had every permission: {what}");
-                self.run.verify(checks::RPC_PERMISSION, !is_denied, reason);
+                self.run.verify(checks::RPC_PERMISSION, [at], !is_denied, reason);
             }
             None if state.policy.is_enabled && user.as_deref() != Some(ROOT) => {
                 self.run.model().not_checked(format!("the permissions of a scripted {method}"));

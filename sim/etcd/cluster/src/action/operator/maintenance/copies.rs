@@ -100,7 +100,7 @@ impl DataTracker {
                 ack.member,
                 key(ack.number)
             );
-            self.run.violate(checks::LAST_COPY, reason);
+            self.run.violate(checks::LAST_COPY, [ack.member], reason);
         }
     }
 

@@ -222,6 +222,7 @@ pub(super) async fn open(
             )),
             Some(error) if error.ends_with("future revision") => run.violate(
                 DURABLE,
+                [at],
                 format!("{at} lacks revision {revision}, which its new epoch must begin with"),
             ),
             Some(_) => return None,
@@ -236,9 +237,9 @@ pub(super) async fn open(
             "{at} has continued from revision {last} to {revision} in a new epoch, although clients had seen revisions \
              up to {seen} before"
         );
-        run.verify(checks::NEW_REVISIONS, revision - last >= WRITES_MAX, reason);
+        run.verify(checks::NEW_REVISIONS, [at], revision - last >= WRITES_MAX, reason);
     }
-    run.recorder.open_epoch(revision);
+    run.recorder.open_epoch(from.map_or(0, |(_, inherited)| inherited), revision);
     model.update_epoch(|it| {
         (it.opened_ns, it.store, it.inherited) =
             (Some(client.now_ns()), Some((id, revision)), inherited);

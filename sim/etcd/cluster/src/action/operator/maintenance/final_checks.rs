@@ -15,6 +15,7 @@ use super::{Maintainer, epochs, outsiders};
 use crate::action::operator::oracle::{Directory, REMINDER_NS};
 use crate::action::repair;
 use crate::outcome::Convergence;
+use crate::outcome::Miss;
 
 /// Time allowed for separated members to reconnect.
 const RECONNECT_TIME: Duration = Duration::from_secs(4);
@@ -109,7 +110,7 @@ impl Maintainer {
     /// A failure to serve is a violation only if service is owed, and a quorum of disks is intact.
     fn failure(&self, is_owed: bool, reason: String) -> Convergence {
         if is_owed && !self.run.excuses_outage("converge") {
-            Convergence::Missed { reason }
+            Convergence::Missed(Miss::on([], reason))
         } else {
             Convergence::NotOwed { reason }
         }
@@ -140,7 +141,7 @@ impl Maintainer {
                 exits.iter().any(|exit| exit.member == u32::from(member) && exit.at_ns >= since_ns);
             let reason =
                 format!("{member} is running but accepts no writes, and has not logged why");
-            self.run.verify(checks::SAYS_WHY, waits || refuses, reason);
+            self.run.verify(checks::SAYS_WHY, [member], waits || refuses, reason);
         }
     }
 
@@ -172,7 +173,7 @@ impl Maintainer {
         }
         if self.probe(&[member]).await.is_empty() {
             self.run.violate(
-                checks::RECOVERABLE,
+                checks::RECOVERABLE, [member],
                 format!("no member serves, and neither --force-new-cluster nor --salvage recovers {member}"),
             );
         }

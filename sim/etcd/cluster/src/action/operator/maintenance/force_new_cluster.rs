@@ -64,7 +64,7 @@ impl Maintainer {
             self.run.ledger.count(Row::ForcedBesideQuorum.counter(), 1);
             let reason =
                 format!("{member} applied --force-new-cluster, although the others have a quorum");
-            self.run.verify(checks::MUST_REFUSE, !is_served, reason);
+            self.run.verify(checks::MUST_REFUSE, [member], !is_served, reason);
             if !is_served
                 && (is_spent || !keep_flag && !self.run.cluster.running().contains(&member))
             {
@@ -77,7 +77,7 @@ impl Maintainer {
         }
         if is_certain && is_served && size > 0 {
             let reason = format!("{member} lists {size} members after --force-new-cluster");
-            self.run.verify(checks::FORCED_ALONE, size == 1, reason);
+            self.run.verify(checks::FORCED_ALONE, [member], size == 1, reason);
         }
         if (is_served || stop_others) && size <= 1 {
             self.move_to(&alone, outsiders::proof(&self.markers, u64::MAX).is_some());
@@ -107,7 +107,7 @@ impl Maintainer {
              acknowledged write of {} that {member} lacks",
             key(*marker)
         );
-        self.run.verify(checks::MUST_REFUSE, !has_applied, reason);
+        self.run.verify(checks::MUST_REFUSE, [member, *peer], !has_applied, reason);
     }
 
     /// Returns the running members of the same history that hold an acknowledged marker which `member` lacks.

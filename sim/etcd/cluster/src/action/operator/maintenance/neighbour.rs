@@ -183,11 +183,11 @@ pub(super) async fn check(run: &RunContext) {
             let is_same = matches!(&found, Response::Range(it) if it.count == 1)
                 && found.header().map(|it| it.cluster_id) == cluster_id;
             let reason = format!("the unrelated {MACHINE} has lost its key or its cluster id");
-            run.verify(SAME_CONTENTS, is_same || cluster_id.is_none(), reason);
+            run.verify(SAME_CONTENTS, [], is_same || cluster_id.is_none(), reason);
         }
         Err(status) => {
             let why = machines.reap(MACHINE).unwrap_or_else(|| status.message().to_owned());
-            run.violate(MUST_SERVE, format!("the unrelated {MACHINE} does not serve: {why}"));
+            run.violate(MUST_SERVE, [], format!("the unrelated {MACHINE} does not serve: {why}"));
         }
     }
     machines.kill(MACHINE);

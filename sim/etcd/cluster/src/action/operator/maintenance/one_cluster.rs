@@ -34,13 +34,13 @@ impl Maintainer {
             views.push(View { member, cluster_id, listed: listed.into_keys().collect(), size });
         }
         self.run.count_case(ONE_CLUSTER);
-        if let Some(reason) = find_split(self.model(), &views, self.now_ns()) {
-            self.run.violate(ONE_CLUSTER, reason);
+        if let Some((pair, reason)) = find_split(self.model(), &views, self.now_ns()) {
+            self.run.violate(ONE_CLUSTER, pair, reason);
         }
     }
 }
 
-fn find_split(model: &Model, views: &[View], now_ns: u64) -> Option<String> {
+fn find_split(model: &Model, views: &[View], now_ns: u64) -> Option<([Member; 2], String)> {
     let is_by_operator = |view: &View| {
         let kinds = [Impairment::Displaced];
         let is_excused = |it: &Member| {
@@ -51,7 +51,7 @@ fn find_split(model: &Model, views: &[View], now_ns: u64) -> Option<String> {
     let mut pairs = views.iter().flat_map(|one| views.iter().map(move |other| (one, other)));
     pairs.find_map(|(one, other)| {
         let (first, second) = (one.member, other.member);
-        if one.cluster_id != other.cluster_id || one.listed.contains(&second) {
+        let reason = if one.cluster_id != other.cluster_id || one.listed.contains(&second) {
             None
         } else if one.size == 1 && other.listed.contains(&first) {
             Some(format!(
@@ -61,9 +61,8 @@ fn find_split(model: &Model, views: &[View], now_ns: u64) -> Option<String> {
         } else {
             let is_apart = one.size != other.size || one.listed.is_disjoint(&other.listed);
             (is_apart && !is_by_operator(one) && !is_by_operator(other)).then(|| {
-                format!("{first} and {second} serve two clusters with the same id, and no operator action made either")
-            })
-        }
+                format!("{first} and {second} serve two clusters with the same id, and no operator action made either") }) };
+Some(([first, second], reason?))
     })
 }
 

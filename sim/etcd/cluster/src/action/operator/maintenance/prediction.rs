@@ -81,7 +81,7 @@ impl Maintainer {
                 let reason = format!(
                     "{member} does not serve {seconds} s after the last fault, although it has a quorum"
                 );
-                self.run.verify(checks::MUST_SERVE, false, reason);
+                self.run.verify(checks::MUST_SERVE, [member], false, reason);
             }
         }
     }

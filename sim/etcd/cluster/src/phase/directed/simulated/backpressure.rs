@@ -95,7 +95,7 @@ async fn check_writes(
             "a write at {at} that was delayed by {why} still had no response {waited_ms} ms \
                  after {at} completed a later write"
         );
-        run.violate(checks::BACKPRESSURE_RELEASED, reason);
+        run.violate(checks::BACKPRESSURE_RELEASED, [at], reason);
     }
 }
 

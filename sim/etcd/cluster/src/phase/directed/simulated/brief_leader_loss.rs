@@ -53,7 +53,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             let reason = format!(
                 "{alone} ended a watch with `hasleader` only {after_ms} ms after its peers were frozen"
             );
-            run.verify(checks::NO_LEADER_BRIEFLY, over.is_none(), reason);
+            run.verify(checks::NO_LEADER_BRIEFLY, [alone], over.is_none(), reason);
         }
         if over.is_some() {
             return Ok(());

@@ -68,5 +68,5 @@ async fn check_health(run: &RunContext, client: &Client, member: Member) {
         run.sleep_ns(RETRY_NS).await;
     }
     let reason = format!("{member} reported unhealthy although its slow disk kept making progress");
-    run.violate(checks::BUSY_DISK, reason);
+    run.violate(checks::BUSY_DISK, [member], reason);
 }

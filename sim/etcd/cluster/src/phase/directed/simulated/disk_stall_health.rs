@@ -31,7 +31,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         let hung_ms = (run.now_ns() - from_ns) / MILLISECOND;
         let reason =
             format!("{member} still reported healthy after its disk had stalled for {hung_ms} ms");
-        run.verify(checks::STALLED_DISK, !stays_healthy, reason);
+        run.verify(checks::STALLED_DISK, [member], !stays_healthy, reason);
     }
     run.environment.disk.heal(test.fault);
     test.recover_all(client, from_ns).await

@@ -1,5 +1,6 @@
 //! Directed test: a member's disk fills up and is freed. The member must recover without another write.
 
+use crate::outcome::Miss;
 use mettle_world::disk::FileClass;
 
 use super::prelude::*;
@@ -45,7 +46,8 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         served = test.attempt.recover(client, members).await;
     }
     run.exempt_all_since(from_ns);
-    served.map_err(|reason| {
-        format!("after space was freed on the full disk of {member}: {reason}").into()
+    served.map_err(|Miss { members, reason }| {
+        let reason = format!("after space was freed on the full disk of {member}: {reason}");
+        Miss::on(members, reason).into()
     })
 }

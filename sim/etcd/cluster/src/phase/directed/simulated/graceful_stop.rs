@@ -55,7 +55,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         }
     }
     let reason = format!("{LEADERS} consecutive leaders stopped without transferring leadership");
-    run.violate(checks::TRANSFER_ON_STOP, reason);
+    run.violate(checks::TRANSFER_ON_STOP, [], reason);
     Ok(())
 }
 
@@ -86,7 +86,7 @@ async fn stop(test: &Test<'_>, leader: Member) -> bool {
             let after_ms = took_ns() / MILLISECOND;
             let reason =
                 format!("{leader} was still running {after_ms} ms after it was asked to stop");
-            run.violate(checks::STOPS_IN_TIME, reason);
+            run.violate(checks::STOPS_IN_TIME, [leader], reason);
             run.cluster.kill(leader, test.fault);
             return false;
         }

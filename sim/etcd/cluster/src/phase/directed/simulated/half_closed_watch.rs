@@ -25,7 +25,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             return Ok(());
         };
         if number == TRIES {
-            test.run.violate(checks::WATCH_HALF_CLOSE, format!("{member} {wrong}"));
+            test.run.violate(checks::WATCH_HALF_CLOSE, [member], format!("{member} {wrong}"));
         }
     }
     Ok(())

@@ -105,7 +105,7 @@ impl Isolation {
                 let reason = format!(
                     "{member} did not end a watch with `hasleader` while all its peers were frozen"
                 );
-                run.verify(checks::NO_LEADER_REPORTED, is_over, reason);
+                run.verify(checks::NO_LEADER_REPORTED, [member], is_over, reason);
                 check_health(run, client, member, until_ns).await;
                 return check_read_and_keep_alive(run, client, member, renewals).await;
             }
@@ -120,7 +120,7 @@ async fn check_health(run: &RunContext, client: &Client, member: Member, until_n
     while is_healthy(client, member, SECOND).await {
         if run.now_ns() >= until_ns {
             let reason = format!("{member} kept reporting healthy while all its peers were frozen");
-            return run.violate(checks::NO_LEADER_REPORTED, reason);
+            return run.violate(checks::NO_LEADER_REPORTED, [member], reason);
         }
         run.sleep(Duration::from_millis(100)).await;
     }
@@ -131,12 +131,12 @@ async fn check_health(run: &RunContext, client: &Client, member: Member, until_n
         let reason = format!(
             "{member} has no quorum, but its health Watch stream did not report it as unhealthy"
         );
-        run.violate(checks::NO_LEADER_REPORTED, reason);
+        run.violate(checks::NO_LEADER_REPORTED, [member], reason);
     }
     let listed = client.listed_health(member, SECOND).await.unwrap_or_default();
     if listed.iter().any(|health| health.status() == ServingStatus::Serving) {
         let reason = format!("{member} has no quorum, but Health/List reported it as healthy");
-        run.violate(checks::NO_LEADER_REPORTED, reason);
+        run.violate(checks::NO_LEADER_REPORTED, [member], reason);
     }
 }
 
@@ -153,7 +153,7 @@ async fn check_read_and_keep_alive(
     }
     let has_read = client.reads_with_leader(member, SECOND).await && knows().await;
     let reason = format!("{member} served a read with `hasleader` although it had no leader");
-    run.verify(checks::NO_LEADER_REPORTED, !has_read, reason);
+    run.verify(checks::NO_LEADER_REPORTED, [member], !has_read, reason);
     let Some(mut renewals) = renewals else { return };
     let stays_open = tokio::select! {
         biased;
@@ -163,6 +163,6 @@ async fn check_read_and_keep_alive(
     if stays_open && knows().await {
         let reason =
             format!("{member} had no leader but did not end a keep-alive stream with `hasleader`");
-        run.violate(checks::NO_LEADER_REPORTED, reason);
+        run.violate(checks::NO_LEADER_REPORTED, [member], reason);
     }
 }

@@ -43,7 +43,7 @@ pub(super) async fn each(run: &RunContext, client: &Client, member: Member, id: 
                     "{member} was sent keep-alives for lease {id:x}, missing lease {absent:x} and {again} more \
                  for {id:x}; expected one response each, in order, with TTL 0 for the missing lease; got {responses}"
                 );
-                run.verify(checks::KEEP_ALIVE_EACH, false, reason);
+                run.verify(checks::KEEP_ALIVE_EACH, [member], false, reason);
             }
         }
     }
@@ -70,7 +70,7 @@ pub(super) async fn together(run: &RunContext, client: &Client, member: Member, 
                 "{member} took {many_us} µs for {BATCH} keep-alives on one stream and {one_us} µs for a single \
                  one; expected at most {TIMES_AS_LONG} times as long"
             );
-            return run.verify(checks::KEEP_ALIVE_PIPELINED, is_prompt, reason);
+            return run.verify(checks::KEEP_ALIVE_PIPELINED, [member], is_prompt, reason);
         }
     }
 }

@@ -44,7 +44,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
                 "LeaseTimeToLive at {away} omitted {key} from lease {id:x}, although its put was \
                  acknowledged before the request"
             );
-            run.violate(checks::LEASE_KEYS, reason);
+            run.violate(checks::LEASE_KEYS, [away], reason);
             return Ok(());
         }
     }

@@ -70,7 +70,7 @@ impl Steps<'_> {
         let reason = format!(
             "{member} granted a TTL of {given} s for a request of {ttl} s, expected {due} s"
         );
-        self.run.verify(checks::LEASE_MIN_TTL, given == due, reason);
+        self.run.verify(checks::LEASE_MIN_TTL, [member], given == due, reason);
         (given == due).then_some(())
     }
 
@@ -111,7 +111,7 @@ impl Steps<'_> {
             let reason = format!(
                 "lease {REGRANTED:x} was revoked and granted again for {LONGEST_TTL} s, but expired within {passed_s} s"
             );
-            self.run.verify(checks::LEASE_REGRANT, remaining.ttl >= 0, reason);
+            self.run.verify(checks::LEASE_REGRANT, [], remaining.ttl >= 0, reason);
         }
         remaining.ttl > 1
     }

@@ -38,7 +38,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
                     let reason = format!(
                         "{successor} reported lease {id:x} as expired less than one TTL after its last renewal"
                     );
-                    return run.violate(checks::LEASE_RENEWED, reason);
+                    return run.violate(checks::LEASE_RENEWED, [successor], reason);
                 }
                 renewed_ns = sent_ns;
             }

@@ -67,7 +67,7 @@ async fn pass_on(
         "after regaining leadership, {leader} reported {left_s} s of {ttl_s} s remaining for lease \
          {id:x}, although {successor} had led for {led_s} s in between and the lease was never renewed"
     );
-    run.verify(checks::LEASE_CHECKPOINT, has_decreased, reason);
+    run.verify(checks::LEASE_CHECKPOINT, [leader, successor], has_decreased, reason);
     Ok(())
 }
 

@@ -55,5 +55,5 @@ async fn read(run: &RunContext, mut client: Client, member: Member, broke_ns: u6
         "a linearizable read at {member} had not succeeded {after_ms} ms after its connections to the \
              leader were reset: {error}"
     );
-    run.verify(checks::COMMIT_RESENT, has_response, reason);
+    run.verify(checks::COMMIT_RESENT, [member], has_response, reason);
 }

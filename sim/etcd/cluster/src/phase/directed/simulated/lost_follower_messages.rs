@@ -66,7 +66,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             "a write that {follower} forwarded to {leader} before a connection reset still had no \
              response {waited_ms} ms after {follower} completed a later write"
         );
-        run.violate(checks::FORWARD_RETRIED, reason);
+        run.violate(checks::FORWARD_RETRIED, [follower, leader], reason);
     }
     run.exempt_all_since(from_ns);
     Ok(())

@@ -14,6 +14,7 @@ use tonic::{Code, Status};
 
 use super::prelude::*;
 use crate::action::admin_calls::{CallTarget, Caller, MemberKind};
+use crate::outcome::Miss;
 
 const UNHEALTHY: &str = "etcdserver: unhealthy cluster";
 
@@ -97,7 +98,7 @@ impl<'a> Requester<'a> {
         if got == Code::Ok || FINAL.contains(&got) {
             let reason =
                 format!("{at} was asked to {what}: expected {code:?}, got {got:?}: {message}");
-            self.run.verify(checks::CHANGE_INVALID, got == code, reason);
+            self.run.verify(checks::CHANGE_INVALID, [at], got == code, reason);
         }
     }
 
@@ -121,7 +122,7 @@ impl<'a> Requester<'a> {
                      expected {expected:x?}",
             self.at
         );
-        self.run.verify(checks::MEMBER_RESPONSES, listed == expected, reason);
+        self.run.verify(checks::MEMBER_RESPONSES, [self.at], listed == expected, reason);
     }
 
     async fn call_all(&self, targets: &[CallTarget]) {
@@ -130,7 +131,7 @@ impl<'a> Requester<'a> {
 
     /// Adds a learner that never starts, updates its URL, restarts the member that took the requests, and removes the
     /// learner.
-    async fn absent_learner(&self, test: &Test<'_>) -> Result<(), String> {
+    async fn absent_learner(&self, test: &Test<'_>) -> Result<(), Miss> {
         let Requester { run, client, at, ref before, .. } = *self;
         let added = client.member_add(at, &self.unused_url(0), true, TIMEOUT_NS).await;
         if let Some(id) = added.ok().and_then(|added| Some(added.member?.id)) {
@@ -159,7 +160,7 @@ impl<'a> Requester<'a> {
     }
 
     /// Removes the members that the test added. The convergence timeout applies to each removal separately.
-    async fn remove_added(&self) -> Result<(), String> {
+    async fn remove_added(&self) -> Result<(), Miss> {
         let Requester { run, client, at, ref before, .. } = *self;
         let mut until_ns = run.now_ns() + run.spec.converge_ns;
         while run.now_ns() < until_ns {
@@ -178,7 +179,7 @@ impl<'a> Requester<'a> {
             }
             client.pause(RETRY_NS).await;
         }
-        Err(format!("{at} failed to remove a member that never started"))
+        Err(Miss::on([at], format!("{at} failed to remove a member that never started")))
     }
 
     /// Freezes the largest possible minority, and requests an unsafe change while the frozen members still appear
@@ -207,7 +208,7 @@ impl<'a> Requester<'a> {
             let reason = format!(
                 "{at} {what} while {silent} of {all} voters were frozen, which loses the quorum"
             );
-            run.verify(checks::CHANGE_UNSAFE, response.is_err(), reason);
+            run.verify(checks::CHANGE_UNSAFE, [at], response.is_err(), reason);
             if response.is_err_and(|status| status.message() != UNHEALTHY) {
                 // The change may still be pending at the leader, and would be accepted once the members resume.
                 run.sleep_ns(DECISION_ELECTIONS * election_ns).await;

@@ -2,6 +2,7 @@
 //!
 //! After the quota is removed and the alarm is disarmed, puts must succeed again.
 
+use crate::outcome::Miss;
 use mettle_api::etcdserverpb::AlarmType;
 use mettle_api::etcdserverpb::alarm_request::AlarmAction;
 use tonic::Code;
@@ -27,7 +28,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     for number in 1..=TRIES {
         let Some(wrong) = find_violation(client, at, id).await else { break };
         if number == TRIES {
-            run.violate(checks::QUOTA, format!("{at} {wrong}"));
+            run.violate(checks::QUOTA, [at], format!("{at} {wrong}"));
         }
     }
     run.cluster.set_quota(at, None);
@@ -36,7 +37,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
     let disarm = AlarmAction::Deactivate;
     while client.alarm(at, disarm, AlarmType::Nospace, id, TIMEOUT_NS).await.is_err() {
         let reason = format!("{at} failed to disarm its NOSPACE alarm");
-        test.retry(client, reason).await?;
+        test.retry(client, [at], reason).await?;
     }
     // A member rejects puts until it has applied the entry that disarms the alarm.
     for member in &members {
@@ -47,7 +48,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
 }
 
 /// Waits until the member has applied all committed entries, and returns its id.
-async fn id_once_current(test: &Test<'_>, client: &Client, at: Member) -> Result<u64, String> {
+async fn id_once_current(test: &Test<'_>, client: &Client, at: Member) -> Result<u64, Miss> {
     let until_ns = test.run.now_ns() + test.run.spec.converge_ns;
     while test.run.now_ns() < until_ns {
         if let Ok(listed) = client.member_list(at, true, test.call_ns()).await {
@@ -55,7 +56,10 @@ async fn id_once_current(test: &Test<'_>, client: &Client, at: Member) -> Result
         }
         client.pause(RETRY_NS).await;
     }
-    Err(format!("MemberList kept failing at {at} after a restart with a different quota"))
+    Err(Miss::on(
+        [at],
+        format!("MemberList kept failing at {at} after a restart with a different quota"),
+    ))
 }
 
 /// Runs one attempt, and returns what the member did wrong, if anything.

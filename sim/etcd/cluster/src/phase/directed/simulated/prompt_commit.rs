@@ -56,5 +56,5 @@ pub(super) async fn check(run: &RunContext, client: &Client, members: &[Member])
         "for {WRITES} consecutive writes, no follower knew of the commit {} ms after {leader} responded",
         limit_ns / MILLISECOND
     );
-    run.verify(checks::PROMPT_COMMIT, false, reason);
+    run.verify(checks::PROMPT_COMMIT, [leader], false, reason);
 }

@@ -22,7 +22,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
                 revision = header.revision;
                 break;
             }
-            test.retry(client, format!("Put kept failing at {at}")).await?;
+            test.retry(client, [at], format!("Put kept failing at {at}")).await?;
         }
     }
     // The compaction must not overtake the watches from which the checker learns the history.
@@ -39,7 +39,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         if called.response().is_some() || is_compacted {
             break;
         }
-        test.retry(client, format!("Compact kept failing at {at}")).await?;
+        test.retry(client, [at], format!("Compact kept failing at {at}")).await?;
     }
     let after = sizes(test, client, &members).await?;
     let overwritten = ((VERSIONS - 1) * VALUE_BYTES) as i64;
@@ -48,7 +48,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
             "{member} uses {after} bytes after compacting and defragmenting, and used {before} before; the \
              compacted values had {overwritten} bytes"
         );
-        run.verify(checks::SPACE_RECLAIMED, 2 * (before - after) >= overwritten, reason);
+        run.verify(checks::SPACE_RECLAIMED, [*member], 2 * (before - after) >= overwritten, reason);
     }
     Ok(())
 }
@@ -60,7 +60,7 @@ async fn sizes(test: &Test<'_>, client: &Client, members: &[Member]) -> Outcome<
             Ok(size) => sizes.push(size),
             Err(status) => {
                 let reason = format!("{member} was not defragmented: {}", status.message());
-                test.retry(client, reason).await?;
+                test.retry(client, [member], reason).await?;
             }
         }
     }

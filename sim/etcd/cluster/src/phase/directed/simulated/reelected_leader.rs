@@ -72,12 +72,12 @@ async fn call_and_check(
         let reason = format!(
             "a {what} at {member} was still pending {limit_ms} ms after the followers resumed"
         );
-        run.violate(checks::SAME_LEADER_AGAIN, reason);
+        run.violate(checks::SAME_LEADER_AGAIN, [member], reason);
     } else if now_ns >= elected_ns.saturating_add(run.spec.service.pending_ns) {
         let after_ms = (now_ns - elected_ns) / MILLISECOND;
         let reason = format!(
             "a {what} at {member} stayed pending for {after_ms} ms after a leader was elected"
         );
-        run.violate(checks::SAME_LEADER_AGAIN, reason);
+        run.violate(checks::SAME_LEADER_AGAIN, [member], reason);
     }
 }

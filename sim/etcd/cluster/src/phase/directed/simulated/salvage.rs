@@ -52,7 +52,7 @@ pub(crate) async fn run(test: &mut Test<'_>, client: &mut Client) -> Outcome {
         run.count_case(checks::BACKUP_SALVAGED);
         if let Some(flaw) = flaw {
             let reason = format!("salvaging a copy of {member}'s disk with {damage} {flaw}");
-            run.violate(checks::BACKUP_SALVAGED, reason);
+            run.violate(checks::BACKUP_SALVAGED, [member], reason);
         }
     }
     Ok(())

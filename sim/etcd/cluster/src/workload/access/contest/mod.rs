@@ -237,7 +237,7 @@ impl Contest {
     }
 
     fn fail(&self, check: &'static str, reason: String) -> Status {
-        self.actor.run.verify(check, false, reason);
+        self.actor.run.verify(check, [self.actor.member], false, reason);
         Status::aborted("the model no longer applies")
     }
 }

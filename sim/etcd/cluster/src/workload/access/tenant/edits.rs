@@ -36,7 +36,7 @@ pub(super) fn compare<T: Show + PartialEq>(
     };
     let what = root.describe(what);
     let reason = format!("{what} returned {}; expected {}", actual.show(), expected.show());
-    root.run.verify(checks::AUTH_RESPONSE, actual == *expected, reason);
+    root.run.verify(checks::AUTH_RESPONSE, [root.member], actual == *expected, reason);
     Ok(())
 }
 

@@ -79,7 +79,7 @@ impl Tenant {
     /// Counts a case of a check that applies only while authentication is enabled.
     fn verify(&self, check: &'static str, holds: bool, reason: String) {
         if self.actor.is_enforced_since(self.began_ns) {
-            self.actor.run.verify(check, holds, reason);
+            self.actor.run.verify(check, [self.actor.member], holds, reason);
         }
     }
 

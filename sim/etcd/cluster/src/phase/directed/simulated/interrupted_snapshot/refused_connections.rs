@@ -46,7 +46,7 @@ pub(super) async fn refuse(test: &Test<'_>, leader: Member, behind: Member) {
                 "{SNAPSHOTS} consecutive snapshots from {leader} to {behind} failed instead of resuming \
                  after connections were briefly refused; the next, undisturbed snapshot succeeded"
             );
-            run.verify(checks::SNAPSHOT_RESUMES, has_resumed, reason);
+            run.verify(checks::SNAPSHOT_RESUMES, [leader, behind], has_resumed, reason);
         }
         return;
     }

@@ -51,6 +51,6 @@ impl Requester<'_> {
         let reason = format!(
             "{at} was asked to {what} when {voters}: expected {NOT_STARTED:?}, got {outcome}"
         );
-        self.run.verify(checks::STARTED_QUORUM, outcome == NOT_STARTED, reason);
+        self.run.verify(checks::STARTED_QUORUM, [at], outcome == NOT_STARTED, reason);
     }
 }

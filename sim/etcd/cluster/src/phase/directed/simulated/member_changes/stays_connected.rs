@@ -67,7 +67,7 @@ impl Requester<'_> {
                 "after transferring leadership to {successor}, {leader} rejected a membership change because its \
                  peer connections were too recent, although no stream broke"
             );
-            run.verify(checks::PEERS_CONNECTED, false, reason);
+            run.verify(checks::PEERS_CONNECTED, [successor, leader], false, reason);
         }
     }
 }
