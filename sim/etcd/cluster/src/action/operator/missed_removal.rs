@@ -1,4 +1,4 @@
-//! Removes a member while it is down, then restarts it with its old disk. Its former peers must reject it, so that it
+//! Checks that a removed member exits, even if it has missed its removal. Its former peers must reject it, so that it
 //! exits instead of serving stale data forever.
 
 use mettle_observe::model::Impairment;
@@ -13,6 +13,9 @@ const FORGET_AFTER_ELECTIONS: u64 = 2;
 
 /// A member that serves clients must have contacted its peers within this time plus one election timeout (ns).
 const CONTACT_NS: u64 = 2 * SECOND;
+
+/// How long to wait for a removed member to exit by itself (ns).
+const EXIT_TIMEOUT_NS: u64 = 10 * SECOND;
 
 impl Operator {
     /// Randomly decides whether to kill a member before its removal. If so, returns when this step began.
@@ -58,14 +61,29 @@ impl Operator {
         run.count_case(checks::REMOVED_EXITS);
     }
 
+    /// Waits for a member that was running at its removal. It must exit if the second half of the wait has no other fault.
+    pub(super) async fn await_exit(&self, member: Member) {
+        let (run, until_ns) = (&self.run, self.run.now_ns() + EXIT_TIMEOUT_NS);
+        while run.cluster.running().contains(&member) {
+            if run.now_ns() >= until_ns {
+                if self.is_only_fault(until_ns - EXIT_TIMEOUT_NS / 2)
+                    && self.client.status(member, SECOND).await.is_ok()
+                {
+                    self.still_serves(member, EXIT_TIMEOUT_NS).await;
+                }
+                return;
+            }
+            self.client.pause(SECOND / 10).await;
+        }
+    }
+
     /// Reports that the removed member still serves, provided that a quorum was available to reject it.
     async fn still_serves(&self, member: Member, for_ns: u64) {
         if self.client.member_list(self.receiver(member, 0), true, SECOND).await.is_ok() {
             self.run.count_case(checks::REMOVED_EXITS);
             let for_ms = for_ns / 1_000_000;
-            let reason = format!(
-                "{member} was removed while down, but has served for {for_ms} ms instead of exiting"
-            );
+            let reason =
+                format!("{member} was removed, but has served for {for_ms} ms instead of exiting");
             self.run.violate(checks::REMOVED_EXITS, [member], reason);
         }
     }

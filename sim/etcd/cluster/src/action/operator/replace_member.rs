@@ -16,9 +16,6 @@ use crate::context::ledger::Effect;
 /// Delay before a late new member starts, in election timeouts.
 const LATE: u64 = 5;
 
-/// How long to wait for a removed member to exit by itself (ns).
-const EXIT_TIMEOUT_NS: u64 = 10 * SECOND;
-
 impl Operator {
     /// Kills a member as if its machine had failed, replaces it, and starts the new one after the fault's duration.
     pub(super) async fn replace(&self, planned: &PlannedFault, member: Member) -> bool {
@@ -39,10 +36,7 @@ impl Operator {
         if is_removed && let Some(since_ns) = killed_ns {
             self.check_removed_exits(member, since_ns).await;
         } else if is_removed {
-            let until_ns = self.run.now_ns() + EXIT_TIMEOUT_NS;
-            while cluster.running().contains(&member) && self.run.now_ns() < until_ns {
-                self.client.pause(SECOND / 10).await;
-            }
+            self.await_exit(member).await;
         }
         if !is_removed || !cluster.take_down(member, id) {
             cluster.release(member, id);
