@@ -133,6 +133,8 @@ pub(crate) fn plan() -> Plan {
         scenario: "faults/leader-partition".to_owned(),
         title: "The leader is cut off".to_owned(),
         seed: 7,
+        boot: None,
+        focus: None,
         members: 3,
         unrestricted: false,
         duration_ns: 60_000 * MILLISECOND,

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use crate::verdict::Verdict;
 
 /// What a run has cost.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Cost {
     /// Wall-clock time, in seconds.
     pub wall_seconds: f64,
@@ -13,6 +13,15 @@ pub struct Cost {
     pub cpu_seconds: f64,
     /// Peak resident memory, in MB.
     pub peak_mb: f64,
+}
+
+impl Cost {
+    /// Adds the cost of a later step.
+    pub fn add(&mut self, other: Cost) {
+        self.cpu_seconds += other.cpu_seconds;
+        self.wall_seconds += other.wall_seconds;
+        self.peak_mb = self.peak_mb.max(other.peak_mb);
+    }
 }
 
 /// Returns the fields of a run whose report is in the directory `report`.

@@ -8,6 +8,7 @@
 //! what differs from the defaults. Both reject unknown keys and ignore retired ones.
 
 mod limits;
+mod portfolio;
 mod roles;
 mod saved;
 
@@ -29,6 +30,7 @@ use crate::settings::{
     ServiceSettings, Traffic,
 };
 use crate::tape::Tape;
+pub use portfolio::{Boot, Focus};
 
 /// The format version of a plan that lists every setting.
 pub const VERSION: u32 = 1;
@@ -50,6 +52,12 @@ pub struct Plan {
     pub title: String,
     /// The seed of every random stream in the run.
     pub seed: u64,
+    /// The boot that the run shares with those of other seeds. Only a system file's plan has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub boot: Option<Boot>,
+    /// What the run looks for, unless it is a full one. Only a system file's plan has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub focus: Option<Focus>,
     /// The number of members, from 1 to 7. They are named `m1`, `m2`, ….
     pub members: u32,
     /// The duration of the traffic and the faults. Afterwards all faults are healed, and the members must converge.

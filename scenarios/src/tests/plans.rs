@@ -144,6 +144,8 @@ fn plan(seed: u64, network: Latency, faults: Vec<PlannedFault>) -> Plan {
         traffic: Traffic { pace_ns: 1, keys: 2, progress_every_ns: 0, ..Traffic::default() },
         faults,
         dropped: Vec::new(),
+        boot: None,
+        focus: None,
         directed_tests: Some(vec![crate::directed::DirectedTest::LongRead]),
         service: ServiceSettings::default(),
         floor: Floor {
@@ -210,7 +212,7 @@ fn plans_that_cannot_be_run_are_refused() {
           remedy: run it with the simulator that wrote it
         plan.json:1:1: the plan refers to m4, but the cluster size is 3
           remedy: refer to an existing member, or raise `members`
-        plan.json:6:11: unknown field `membres`, expected one of `version`, `scenario`, `title`, `seed`, `members`, `duration_ns`, `converge_ns`, `unrestricted`, `plants`, `cluster`, `limits`, `network`, `disk`, `traffic`, `faults`, `dropped`, `directed_tests`, `service`, `floor`, `tape`
+        plan.json:6:11: unknown field `membres`, expected one of `version`, `scenario`, `title`, `seed`, `boot`, `focus`, `members`, `duration_ns`, `converge_ns`, `unrestricted`, `plants`, `cluster`, `limits`, `network`, `disk`, `traffic`, `faults`, `dropped`, `directed_tests`, `service`, `floor`, `tape`
           remedy: use the unmodified `plan.json` from a report directory
         plan.json:65:5: EOF while parsing an object
           remedy: use the unmodified `plan.json` from a report directory

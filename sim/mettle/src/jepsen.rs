@@ -10,8 +10,10 @@ use crate::models::{Kind, bank};
 use crate::workload::Workload;
 
 /// The fields of an entry, in the order in which they are written.
-const FIELDS: [&str; 11] =
-    ["index", "time", "process", "type", "f", "value", "id", "node", "error", "commit", "final"];
+const FIELDS: [&str; 12] = [
+    "index", "time", "process", "type", "f", "value", "id", "node", "server", "error", "commit",
+    "final",
+];
 
 pub(crate) fn moment(moment: Moment) -> mettle_workloads::Moment {
     mettle_workloads::Moment { order: moment.order, ns: moment.at_ns }
@@ -98,6 +100,7 @@ impl Entries {
                 "process": record.process, "type": "invoke", "f": function, "id": id,
                 "node": record.node.map(|node| node.to_string()), "final": record.is_final.then_some(true),
             });
+            entry["server"] = record.server.map(|node| node.to_string()).into();
             let mut call = entry.clone();
             call["value"] = input;
             entries.push((record.call, call));

@@ -1,10 +1,14 @@
 //! The protocol between a test and the child process that performs one run.
 
 use mettle_reports::excerpt::Excerpt;
+use mettle_sweep::child::Cost;
+use mettle_world::member::Member;
 use mettle_world::trace::Window;
 use std::collections::BTreeSet;
-use std::io::{self, Read};
+use std::fs::File;
+use std::io::{self, Read, Write as _};
 use std::ops::Range;
+use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -44,6 +48,13 @@ pub(crate) struct Job {
     /// The child may stop at an earlier `try_run`, whose options may differ from this one's.
     pub(crate) rules: Rules,
     pub(crate) fork: Option<Fork>,
+    /// The time after the start of the traffic at which the run is cut short, because its result is known by then (ns).
+    pub(crate) end_ns: Option<u64>,
+    /// Where the run stops for good, so that other jobs can continue from there.
+    pub(crate) snapshot: Option<SnapshotRequest>,
+    /// Whether other jobs begin as this one does, so that a snapshot is worth taking.
+    #[serde(skip)]
+    pub(crate) shares_start: bool,
     /// Whether the trace keeps even the thread switches, to compare two runs.
     pub(crate) keeps_all_events: bool,
     /// The computations at which earlier attempts at this run got stuck.
@@ -61,6 +72,21 @@ pub(crate) struct Job {
     pub(crate) output: Output,
 }
 
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct SnapshotRequest {
+    pub(crate) moment: SnapshotAt,
+    /// The memory that the snapshot may use.
+    pub(crate) bytes_max: u64,
+}
+
+/// When a snapshot is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum SnapshotAt {
+    EndOfBoot,
+    /// Just before the simulated time reaches this value (ns).
+    Before(u64),
+}
+
 /// What must be known before the run, in order to look at it. It is sent with a fixed width, so that it moves no
 /// allocation.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -73,6 +99,10 @@ pub(crate) struct Observation {
     pub(crate) stop_ns: Option<u64>,
     /// The process that is wanted at that time.
     pub(crate) request: Option<Request>,
+    /// The only node that is described then.
+    pub(crate) node: Option<Member>,
+    /// A shell command that runs on that node instead.
+    pub(crate) exec: Option<String>,
 }
 
 impl Observation {
@@ -114,7 +144,7 @@ impl Job {
         let (run, output) = (serde_json::to_vec(self)?, serde_json::to_vec(&self.output)?);
         let mut observation = serde_json::to_vec(&self.observation)?;
         if observation.len() > OBSERVATION_BYTES {
-            return Err(io::Error::other("a path is too long"));
+            return Err(io::Error::other("a path or a command is too long"));
         }
         observation.resize(OBSERVATION_BYTES, b' ');
         Ok([&run.len().to_le_bytes()[..], &run, &observation, &output.len().to_le_bytes(), &output]
@@ -147,8 +177,51 @@ pub(crate) fn read_part<T: DeserializeOwned>(input: &mut impl Read) -> Result<T,
     read().map_err(|error| format!("cannot read the job: {error}"))
 }
 
-/// Why a run has no verdict.
+/// The line that a child prints after [`MARKER`].
 #[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct ChildAnswer {
+    pub(crate) result: JobResult,
+    /// The simulated time that the run has reached (ns).
+    pub(crate) at_ns: u64,
+    /// What the child and its traced processes have used. Only the child can tell that of a copy.
+    pub(crate) cost: Cost,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum JobResult {
+    Judged(Box<Judged>),
+    Aborted(Aborted),
+    /// The child is now a snapshot, which uses this much memory.
+    Snapshot {
+        bytes: u64,
+    },
+    /// Why the run cannot be copied.
+    NoSnapshot(String),
+}
+
+/// Prints the child's answer. Returns whether that has worked.
+pub(crate) fn answer(result: JobResult) -> bool {
+    let (cpu, peak_kib) = crate::branch::usage();
+    let cost = Cost {
+        cpu_seconds: cpu.as_secs_f64(),
+        peak_mb: peak_kib as f64 / 1024.0,
+        ..Cost::default()
+    };
+    let answer = ChildAnswer { result, at_ns: mettle_libc::now_ns(), cost };
+    let line =
+        format!("{MARKER}{}\n", serde_json::to_string(&answer).expect("an answer serializes"));
+    // A killed thread may hold the lock of the standard output.
+    let output = io::stdout().as_fd().try_clone_to_owned().map(File::from);
+    output.and_then(|mut output| output.write_all(line.as_bytes())).is_ok()
+}
+
+/// Returns the child's input, without the buffer of the standard library.
+pub(crate) fn input() -> Result<File, String> {
+    io::stdin().as_fd().try_clone_to_owned().map(File::from).map_err(|error| error.to_string())
+}
+
+/// Why a run has no verdict.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Aborted {
     pub(crate) reason: String,
     pub(crate) stuck: Option<Stuck>,

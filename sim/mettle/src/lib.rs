@@ -55,6 +55,7 @@
 
 mod action;
 mod answer;
+mod branch;
 mod check;
 mod client;
 mod condition;
@@ -75,6 +76,7 @@ mod node;
 mod origin;
 mod planned_actions;
 mod planner;
+mod portfolio;
 mod process;
 mod promises;
 mod report;

@@ -46,8 +46,8 @@ impl Style {
 }
 
 /// Adds a seed's long faults to its plan, and lengthens the traffic for them.
-pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System) {
-    let Some(style) = Style::of(plan.seed).filter(|_| !system.is_engine()) else { return };
+pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System, style: Option<Style>) {
+    let Some(style) = style.filter(|_| !system.is_engine()) else { return };
     let is_aimed = style == Style::Interruptions && system.has_model();
     let kinds = kinds(plan, scenario, is_aimed);
     let mut stream = Streams::new(plan.seed).open("plan long fault", 0, 0);

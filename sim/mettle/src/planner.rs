@@ -8,7 +8,7 @@ use mettle_plans::planner::{failed_syncs, is_written, rule_of, step_of};
 use mettle_probes::hook::Kind;
 use mettle_scenarios::fault::{DiskFault, Fault, Group, Link, ProcessFault, Target, Trigger};
 use mettle_scenarios::names::RoleTarget;
-use mettle_scenarios::plan::PlannedFault;
+use mettle_scenarios::plan::{Focus, PlannedFault};
 use mettle_scenarios::settings::{Floor, TornFiles};
 use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
 use mettle_scenarios::{Loader, Plan, Scenario};
@@ -16,13 +16,14 @@ use mettle_world::stream::Streams;
 use serde_json::Value;
 
 use crate::long_fault::Style;
+use crate::portfolio::Share;
 use crate::requested::QUIET_PERIODS;
 use crate::scenario::{
     NODES_MAX, PROBES, draws, names_of, node_probes, probe, probes, require_topology,
 };
 use crate::schedule::{append_quiet, prepend_quiet, steady_ns};
 use crate::system::System;
-use crate::{Draw, Role, holds, long_fault, planned_actions};
+use crate::{Draw, Role, holds, long_fault, planned_actions, portfolio};
 
 /// The clients slow down so that a long fault and a quiet period add at most about this many operations.
 const ADDED_STEPS: u64 = 1000;
@@ -36,15 +37,59 @@ const SWARM_NAME: &str = "The default faults";
 const BURST_SPREAD_NS: u64 = 100_000;
 
 /// Draws the plan of one seed, with all its operations.
-pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
+pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System, share: Share) -> Plan {
     // The name of a swarm shifts its seeds. A test has only one, and should keep its seeds when it is renamed.
     let unnamed = Scenario { name: SWARM_NAME.to_owned(), ..scenario.clone() };
-    let mut plan =
-        mettle_plans::planner::without_quiet_period(&unnamed, seed, &[], &node_probes(system));
+    let draw = |seed| {
+        mettle_plans::planner::without_quiet_period(&unnamed, seed, &[], &node_probes(system))
+    };
+    let mut plan = Plan { focus: share.focus, ..draw(seed) };
+    if share.focus.is_some() {
+        portfolio::share_boot(&mut plan, draw(portfolio::boot_seed(seed)));
+    }
     plan.scenario.clone_from(&scenario.name);
     // The planner thins out a swarm's traffic to suit Mettle's own server.
     let mut stream = Streams::new(seed).open("plan pace", 0, 0);
     plan.traffic.pace_ns = scenario.traffic.pace_ns.draw(&mut stream);
+    adapt_faults(&mut plan, scenario, system);
+    // Under heavy faults, one seed may achieve little. The summary checks the activity of all seeds together.
+    let floor = &scenario.floor;
+    let (ok_operations, faults_fired) =
+        (floor.ok_operations.unwrap_or(0), floor.faults_fired.unwrap_or(0));
+    let traffic = [(Floor::WRITTEN_FAULTS.to_owned(), scenario.faults.len() as u64)].into();
+    plan.floor = Floor { ok_operations, faults_fired, traffic, ..Floor::default() };
+    for target in &system.role_targets {
+        draw_role_target(&mut plan, scenario, system, target);
+    }
+    let draws_faults = planned_actions::draw(&mut plan, system) || scenario.swarm.is_some();
+    if share.focus == Some(Focus::Short) {
+        portfolio::compress(&mut plan);
+    }
+    let busy_ns = plan.duration_ns;
+    let is_quiet_first = is_quiet_first(share.long_faults, scenario, system);
+    let has_quiet_period =
+        draws_faults && !system.is_engine() && system.has_model() && share.focus.is_none();
+    if has_quiet_period && !is_quiet_first {
+        mettle_plans::planner::heal_by(&mut plan, busy_ns);
+    }
+    plan.floor.traffic.insert(QUIET_PERIODS.to_owned(), has_quiet_period.into());
+    long_fault::add(&mut plan, scenario, system, share.long_faults);
+    let recovery_ns = system.rules.recovery_ns;
+    // Drawn faults would excuse all errors of a cluster, so its traffic also gets a period without them.
+    let (quiet, busy) = match (has_quiet_period, is_quiet_first) {
+        (false, _) => (0..0, 0..busy_ns),
+        (true, false) => (append_quiet(&mut plan, recovery_ns), 0..busy_ns),
+        (true, true) => {
+            let quiet = prepend_quiet(&mut plan, recovery_ns);
+            (quiet.clone(), quiet.end..quiet.end + busy_ns)
+        }
+    };
+    plan.tape = Some(tape(&plan, system, busy, quiet));
+    plan
+}
+
+/// Fits the faults that the shared planner has drawn to a system other than Mettle's own server.
+fn adapt_faults(plan: &mut Plan, scenario: &Scenario, system: &System) {
     let own = [names_of(Kind::Probe), system.probes.clone()].concat();
     let aims = if own.is_empty() { &PROBES[..] } else { &own };
     // A swarm draws states of Mettle's own server as triggers, classes of its files, and its graceful stop.
@@ -59,46 +104,16 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
                 ProcessFault::Kill.into()
             }
             Fault::Disk(DiskFault::DiskFull { .. }) if !is_written(scenario, planned) => {
-                DiskFault::DiskFull { room_bytes: room_bytes(seed, planned.id) }.into()
+                DiskFault::DiskFull { room_bytes: room_bytes(plan.seed, planned.id) }.into()
             }
             fault => on_all_files(fault),
         };
     }
     plan.faults.retain(|planned| is_named(scenario, planned));
-    keep_sectors_whole(&mut plan, scenario, system);
-    failed_syncs::as_on_linux(&mut plan, scenario);
-    failed_syncs::add_series(&mut plan, scenario);
-    failed_syncs::aim_power_losses(&mut plan, scenario, probe(Event::SyncStarted));
-    // Under heavy faults, one seed may achieve little. The summary checks the activity of all seeds together.
-    let floor = &scenario.floor;
-    let (ok_operations, faults_fired) =
-        (floor.ok_operations.unwrap_or(0), floor.faults_fired.unwrap_or(0));
-    let traffic = [(Floor::WRITTEN_FAULTS.to_owned(), scenario.faults.len() as u64)].into();
-    plan.floor = Floor { ok_operations, faults_fired, traffic, ..Floor::default() };
-    for target in &system.role_targets {
-        draw_role_target(&mut plan, scenario, system, target);
-    }
-    let draws_faults = planned_actions::draw(&mut plan, system) || scenario.swarm.is_some();
-    let busy_ns = plan.duration_ns;
-    let is_quiet_first = is_quiet_first(&plan, scenario, system);
-    let has_quiet_period = draws_faults && !system.is_engine() && system.has_model();
-    if has_quiet_period && !is_quiet_first {
-        mettle_plans::planner::heal_by(&mut plan, busy_ns);
-    }
-    plan.floor.traffic.insert(QUIET_PERIODS.to_owned(), has_quiet_period.into());
-    long_fault::add(&mut plan, scenario, system);
-    let recovery_ns = system.rules.recovery_ns;
-    // Drawn faults would excuse all errors of a cluster, so its traffic also gets a period without them.
-    let (quiet, busy) = match (has_quiet_period, is_quiet_first) {
-        (false, _) => (0..0, 0..busy_ns),
-        (true, false) => (append_quiet(&mut plan, recovery_ns), 0..busy_ns),
-        (true, true) => {
-            let quiet = prepend_quiet(&mut plan, recovery_ns);
-            (quiet.clone(), quiet.end..quiet.end + busy_ns)
-        }
-    };
-    plan.tape = Some(tape(&plan, system, busy, quiet));
-    plan
+    keep_sectors_whole(plan, scenario, system);
+    failed_syncs::as_on_linux(plan, scenario);
+    failed_syncs::add_series(plan, scenario);
+    failed_syncs::aim_power_losses(plan, scenario, probe(Event::SyncStarted));
 }
 
 /// Gives each occurrence of a fault that names a role one of that role's nodes.
@@ -132,12 +147,12 @@ fn draw_role_target(plan: &mut Plan, scenario: &Scenario, system: &System, targe
 }
 
 /// Some runs end with their faults, to show that a node catches up without further writes.
-fn is_quiet_first(plan: &Plan, scenario: &Scenario, system: &System) -> bool {
+fn is_quiet_first(style: Option<Style>, scenario: &Scenario, system: &System) -> bool {
     let has_fixed_times = !scenario.faults.is_empty()
         || system.roles().iter().any(Role::joins_later)
         || system.rules.buggify_ns > 0 && !names_of(Kind::Buggify).is_empty();
     // After the longest faults, a quiet period would have to be as long again.
-    matches!(Style::of(plan.seed), Some(Style::Outage | Style::Interruptions)) && !has_fixed_times
+    matches!(style, Some(Style::Outage | Style::Interruptions)) && !has_fixed_times
 }
 
 /// A device writes a sector whole, and stores rely on that. So a drawn power loss tears one only if the test asks for
@@ -280,6 +295,10 @@ mod tests {
     use crate::fault_list::supported;
     use crate::scenario::tests::system;
     use crate::scenario::{Options, Source, load};
+
+    fn plan(scenario: &Scenario, seed: u64, system: &System) -> Plan {
+        super::plan(scenario, seed, system, Share::of(seed, scenario, system, true))
+    }
 
     #[test]
     fn every_drawn_plan_loads_back_and_waits_only_for_world_events() {

@@ -5,7 +5,7 @@ use mettle_checker::history::Outcome;
 use mettle_sweep::command::verify::FailureRate;
 use mettle_world::member::Member;
 use std::collections::BTreeMap;
-use std::fs::File;
+
 use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -37,12 +37,12 @@ use crate::run::{self, Ended, State};
 use crate::system::System;
 
 use crate::verdict::verdict;
-use crate::{crash, history_check, holds, lead_up, promises, rules, schedule, stacks};
+use crate::{branch, crash, history_check, holds, lead_up, promises, rules, schedule, stacks};
 
 /// The events that a report lists. Thread switches are only hashed.
 const LISTED: [Kind; 5] = [Kind::Net, Kind::Disk, Kind::Client, Kind::Fault, Kind::Process];
 /// The number of events that are shown before a time, and after it.
-const AROUND: [usize; 2] = [20, 5];
+const AROUND: [usize; 2] = [12, 4];
 /// The limits of the output that explains a finding in a terminal.
 const QUOTED_LINES: usize = 15;
 const QUOTED_CHARS: usize = 300;
@@ -50,20 +50,32 @@ const QUOTED_CHARS: usize = 300;
 /// The command that investigates reports, if it is not `cargo mettle`.
 pub(crate) static TOOL: OnceLock<&str> = OnceLock::new();
 
-pub(crate) fn perform(job: &Job, system: &System, input: &mut File) -> Result<Judged, String> {
+pub(crate) fn perform(job: Job, system: &System) -> Result<Judged, String> {
     // Even a run without a report keeps its events, because that affects the addresses that the system gets.
     let trace = Trace::new(if job.keeps_all_events {
         Keep::Everything
     } else {
         Keep::Kinds(LISTED.into())
     });
-    let ended = run::simulate(job, system, trace.clone());
-    let output: Output = read_part(input)?;
+    branch::adopt(job);
+    let ended = run::simulate(&branch::job(), system, trace.clone());
+    // A copy of a snapshot has ended with another job, and another input.
+    conclude(&branch::job(), system, ended, &trace)
+}
+
+/// Checks a run that has ended, and produces what is wanted of it.
+fn conclude(
+    job: &Job,
+    system: &System,
+    ended: Result<Ended, Escape>,
+    trace: &Trace,
+) -> Result<Judged, String> {
+    let output: Output = read_part(&mut crate::job::input()?)?;
     let mut ended = require_verdict(ended, job, &output)?;
     mettle_debugger::gdb_result()?;
     export(&ended.state, &output)?;
     let still = ended.state.still.take().map(|still| still.describe(&ended.log)).transpose()?;
-    let (mut verdict, rows, checked) = judge(job, system, &mut ended, &trace);
+    let (mut verdict, rows, checked) = judge(job, system, &mut ended, trace);
     if let Some(problem) = ended.state.misplaced_data(verdict.findings.first()) {
         return Err(no_verdict(problem, &ended.log, job, &output));
     }
@@ -270,10 +282,11 @@ fn last_output(log: &[LogLine], host: Host) -> Vec<String> {
 
 fn around(lines: &[Line], at_ns: u64) -> [Vec<String>; 2] {
     let (before, after) = lines.split_at(lines.partition_point(|line| line.at_ns <= at_ns));
-    // Packets and their hashes would crowd out all that explains anything.
+    // Packets, disk calls and the details of a fault on its node would crowd out all that explains anything.
     let text = |line: &Line| {
-        let text = line.to_string();
-        (line.kind != Kind::Net || !text.contains(" tx ") && !text.contains(" rx ")).then_some(text)
+        let is_shown = matches!(line.kind, Kind::Client | Kind::Process)
+            || line.kind == Kind::Fault && line.member.is_none();
+        is_shown.then(|| line.to_string())
     };
     let mut earlier: Vec<String> = before.iter().rev().filter_map(text).take(AROUND[0]).collect();
     earlier.reverse();

@@ -14,7 +14,7 @@ use mettle_world::member::Member;
 use mettle_world::trace::{Keep, Kind, Trace};
 
 use crate::history_check;
-use crate::holds;
+use crate::{holds, portfolio};
 
 use crate::planned_actions::name_of;
 use crate::requested;
@@ -64,7 +64,7 @@ pub(crate) fn verdict(
         findings.extend(vacuity(system, state, operations.ok));
     }
     findings.sort_by_key(|finding| (finding.verdict, finding.at_ns));
-    let mut notes = notes(system, ended);
+    let mut notes = notes(plan, system, ended);
     let disk = failed_syncs::unlike_linux(plan, |id| state.effective.contains(&id));
     notes.extend(disk.map(|it| inconclusive(verdict::DISK, it)));
 
@@ -187,12 +187,13 @@ fn counters(
     if state.timeline.leaders.iter().any(may_change) {
         counters.insert(LEADER_CHANGES.to_owned(), state.leader_changes(system));
     }
+    counters.extend(plan.focus.map(|it| (portfolio::describe(it).0.to_owned(), 1)));
     counters.extend(state.hung.iter().map(|host| (format!("hung {host}"), 1)));
     counters
 }
 
 /// The texts have no numbers, so that the summary can count the runs that share one.
-fn notes(system: &System, Ended { state, totals, .. }: &Ended) -> Vec<Finding> {
+fn notes(plan: &Plan, system: &System, Ended { state, totals, .. }: &Ended) -> Vec<Finding> {
     let waived = state.waived.keys().map(|check| match check.as_str() {
         CONVERGE => format!("`{check}`, because a node with a damaged disk may stop"),
         _ => format!("`{check}`, because the test allows its violations"),
@@ -200,6 +201,7 @@ fn notes(system: &System, Ended { state, totals, .. }: &Ended) -> Vec<Finding> {
     let traffic = match (state.service.succeeded, state.service.examined) {
         _ if !state.findings.is_empty() || !system.has_model() => None,
         (0, _) => Some("the traffic, because none of its operations succeeded"),
+        _ if plan.focus.is_some() => plan.focus.map(|focus| portfolio::describe(focus).1),
         (_, 0) => {
             Some("errors and timeouts, because the cluster was always starting or recovering")
         }

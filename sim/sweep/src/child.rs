@@ -1,7 +1,8 @@
 //! Runs one child process: sends it its input, then collects its output and resource usage.
 
 use std::io::{self, BufRead as _, BufReader, Read as _, Write as _};
-use std::os::fd::AsFd as _;
+use std::os::fd::{AsFd as _, OwnedFd};
+use std::os::unix::net::UnixStream;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::process::{Child, ChildStderr, Command, ExitStatus, Output, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
@@ -110,20 +111,9 @@ pub fn run(command: &mut Command, input: &[u8], forward: &Forward) -> io::Result
     let stderr = std::thread::scope(|scope| {
         scope.spawn(move || stdin.write_all(input));
         let stderr = scope.spawn(|| read_stderr(errors, forward.stderr));
-        let (running, ended) = mpsc::channel::<()>();
-        if forward.interrupt {
-            scope.spawn(move || {
-                while ended.recv_timeout(INTERRUPT_POLL) == Err(RecvTimeoutError::Timeout) {
-                    if interrupt::is_set() {
-                        // The child has not been reaped, so its pid cannot have been reused.
-                        let _ = kill(pid, Signal::SIGTERM);
-                        return;
-                    }
-                }
-            });
-        }
-        let _ = output.read_to_end(&mut stdout);
-        drop(running);
+        let _ = forwarding_interrupt(forward.interrupt.then_some(pid), || {
+            output.read_to_end(&mut stdout)
+        });
         stderr.join().unwrap_or_default()
     });
     let (status, usage) = reap(pid)?;
@@ -134,6 +124,36 @@ pub fn run(command: &mut Command, input: &[u8], forward: &Forward) -> io::Result
         peak_mb: usage.ru_maxrss as f64 / MAXRSS_PER_MB,
     };
     Ok((Output { status, stdout, stderr }, cost))
+}
+
+/// Like [`run_attached`], for a child whose standard input and output are a socket.
+pub(crate) fn run_on_socket(mut command: Command, socket: UnixStream) -> io::Result<()> {
+    end_with_parent(&mut command, libc::SIGKILL);
+    command.stdin(OwnedFd::from(socket.try_clone()?)).stdout(OwnedFd::from(socket));
+    let mut child = command.stderr(Stdio::piped()).spawn()?;
+    // Otherwise the other end would not notice that the child has ended.
+    drop(command);
+    let (pid, errors) = (Pid::from_raw(child.id() as i32), child.stderr.take());
+    forwarding_interrupt(Some(pid), || errors.map(|errors| read_stderr(errors, Some(|_| {}))));
+    child.wait().map(drop)
+}
+
+/// Sends SIGTERM to a child that has not been reaped, if an interrupt arrives during `wait`.
+fn forwarding_interrupt<T>(child: Option<Pid>, wait: impl FnOnce() -> T) -> T {
+    std::thread::scope(|scope| {
+        let (_waiting, ended) = mpsc::channel::<()>();
+        if let Some(pid) = child {
+            scope.spawn(move || {
+                while ended.recv_timeout(INTERRUPT_POLL) == Err(RecvTimeoutError::Timeout) {
+                    if interrupt::is_set() {
+                        let _ = kill(pid, Signal::SIGTERM);
+                        return;
+                    }
+                }
+            });
+        }
+        wait()
+    })
 }
 
 /// Forwards a child's stderr line by line, or captures and returns it. Notices are printed at once.

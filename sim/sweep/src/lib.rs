@@ -4,7 +4,8 @@
 //! [`flags`] has each option once, [`console`] prints, and [`command`] has the commands that need no harness of their own.
 //!
 //! The [`driver`] is the `sweep` command of both harnesses, and [`nightly`] its record of earlier nights. Below them, a
-//! [`Sweep`] starts runs on the [`pool`] until one of its [`Limits`] is reached. Each run is a [`child`] process.
+//! [`Sweep`] starts runs on the [`pool`] until one of its [`Limits`] is reached. Each run is a [`child`] process,
+//! or a copy of a [`snapshot`].
 //! [`known`] sets the listed failures aside.
 #![doc(hidden)]
 
@@ -29,6 +30,8 @@ mod requests;
 mod sample_rate;
 mod seeds;
 mod shard;
+#[cfg(target_os = "linux")]
+pub mod snapshot;
 mod sweep;
 mod text;
 mod watch_responses;

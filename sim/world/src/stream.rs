@@ -7,6 +7,7 @@
 //! A [`Fork`] makes a run diverge at a given time by reseeding all streams that are opened from then on.
 
 mod fork;
+mod late;
 
 use std::hash::Hasher;
 
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
 pub use fork::Fork;
+pub use late::LateSeeds;
 
 /// The index of a fault in its plan. It keys the fault's random stream and effect counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -29,28 +31,48 @@ pub const MILLION: u32 = 1_000_000;
 pub struct Streams {
     seed: u64,
     fork: Option<Fork>,
+    late: Option<&'static LateSeeds>,
 }
 
 impl Streams {
     /// Creates the streams for `seed`.
     pub fn new(seed: u64) -> Streams {
-        Streams { seed, fork: None }
+        Streams { seed, fork: None, late: None }
     }
 
     /// Creates the streams for `seed`, reseeded from the time of `fork` on.
     pub fn forked(seed: u64, fork: Option<Fork>) -> Streams {
-        Streams { seed, fork }
+        Streams { seed, fork, late: None }
+    }
+
+    /// Creates the streams for `seed`, which `late` can reseed during the run.
+    pub fn with_late(seed: u64, late: &'static LateSeeds) -> Streams {
+        Streams { seed, fork: None, late: Some(late) }
+    }
+
+    /// Returns the streams as they were during the boot, for a draw that must give the same result throughout a run.
+    #[must_use]
+    pub fn of_boot(&self) -> Streams {
+        Streams::new(self.seed)
+    }
+
+    fn fork(&self) -> Option<Fork> {
+        self.late.map_or(self.fork, LateSeeds::fork)
+    }
+
+    fn salt(&self) -> u64 {
+        self.late.map_or(0, LateSeeds::salt)
     }
 
     /// Returns whether `now_ns` is at or after the fork point.
     pub fn has_forked(&self, now_ns: u64) -> bool {
-        self.fork.is_some_and(|fork| now_ns >= fork.at_ns)
+        self.fork().is_some_and(|fork| now_ns >= fork.at_ns)
     }
 
     /// Returns the streams to use at `now_ns`. Streams opened during a run must come from here, so that forks apply.
     #[must_use]
     pub fn at(&self, now_ns: u64) -> Streams {
-        match self.fork {
+        match self.fork() {
             Some(fork) if self.has_forked(now_ns) => {
                 Streams::new(self.open("fork", fork.number, 0).next_u64())
             }
@@ -61,8 +83,12 @@ impl Streams {
     /// Returns the time-keyed random source for this key.
     pub fn dice(&self, purpose: &str, entity: u64, ordinal: u64) -> TimeKeyedRng {
         let seed = self.open(purpose, entity, ordinal).next_u64();
-        let streams = Streams { seed, fork: self.fork };
-        TimeKeyedRng { streams, place: (0, false), stream: streams.open("moment", 0, 0) }
+        let streams = Streams { seed, ..*self };
+        TimeKeyedRng {
+            streams,
+            place: (0, false, self.salt()),
+            stream: streams.open("moment", 0, 0),
+        }
     }
 
     /// Returns the seed.
@@ -74,7 +100,7 @@ impl Streams {
     pub fn open(&self, purpose: &str, entity: u64, ordinal: u64) -> Stream {
         let mut key = [0u8; 32];
         for (half, part) in key.chunks_exact_mut(16).enumerate() {
-            let mut hasher = SipHasher13::new_with_keys(self.seed, half as u64);
+            let mut hasher = SipHasher13::new_with_keys(self.seed ^ self.salt(), half as u64);
             hasher.write_u64(purpose.len() as u64);
             hasher.write(purpose.as_bytes());
             hasher.write_u64(entity);
@@ -133,15 +159,15 @@ const MOMENT_NS: u64 = 1_000_000;
 #[derive(Clone, Debug)]
 pub struct TimeKeyedRng {
     streams: Streams,
-    /// The current time slot, and whether it is after the fork point.
-    place: (u64, bool),
+    /// The current time slot, whether it is after the fork point, and the salt.
+    place: (u64, bool, u64),
     stream: Stream,
 }
 
 impl TimeKeyedRng {
     /// Returns the stream for the time slot of `now_ns`. Calls within the same slot continue the same stream.
     pub fn at(&mut self, now_ns: u64) -> &mut Stream {
-        let place = (now_ns / MOMENT_NS, self.streams.has_forked(now_ns));
+        let place = (now_ns / MOMENT_NS, self.streams.has_forked(now_ns), self.streams.salt());
         if place != self.place {
             self.place = place;
             self.stream = self.streams.at(now_ns).open("moment", place.0, 0);

@@ -10,7 +10,7 @@ use super::shrink::asked;
 use crate::console::warn;
 use crate::error::HarnessError;
 use crate::parent::{self, Program, RunJob};
-use mettle_sweep::flags::{DebugFlags, ReplayFlags};
+use mettle_sweep::flags::{DebugFlags, Located, ReplayFlags};
 
 fn words(request: &Request) -> [OsString; 2] {
     ["--request".into(), serde_json::to_string(request).expect("a request serializes").into()]
@@ -19,10 +19,17 @@ fn words(request: &Request) -> [OsString; 2] {
 /// Returns the process to look inside. Fails unless its member exists, and is a process of its own.
 pub(super) fn target(
     args: &DebugFlags,
+    located: Option<&Located>,
     program: Program,
     members: u32,
 ) -> Result<Option<Target>, HarnessError> {
-    let Some(target) = args.gdb.as_ref().or(args.core.as_ref()) else { return Ok(None) };
+    if args.exec.is_some() {
+        return Err(HarnessError::Usage(
+            "`--exec` needs the report of a system file or of a Rust test".to_owned(),
+        ));
+    }
+    let gdb = args.gdb_target(located).map_err(HarnessError::Usage)?;
+    let Some(target) = gdb.as_ref().or(args.core.as_ref()) else { return Ok(None) };
     let target: Target = target.parse().map_err(|why: &str| HarnessError::Usage(why.to_owned()))?;
     if program.executables.is_none() {
         return Err(HarnessError::Endpoints {
@@ -54,7 +61,9 @@ pub(super) fn serve_gdb(
     mut job: RunJob,
     recorded: &Verdict,
 ) -> Result<u8, HarnessError> {
-    let at_ns = if let Some(at_ns) = args.moment.at {
+    let at_ns = if let Some(Located { at_ns, .. }) =
+        args.moment.locate(&args.rerun.of.report).map_err(HarnessError::Usage)?
+    {
         at_ns
     } else {
         let finding = asked(recorded, args.rerun.of.check.as_deref(), &args.rerun.of.report)?;
@@ -64,7 +73,7 @@ pub(super) fn serve_gdb(
         Socket::reserve(args.debug.stdio).map_err(|cause| HarnessError::NoChild { cause })?;
     job.words.extend(words(&socket.request(target.clone())));
     job.words.extend(["--gdb-from".into(), at_ns.to_string().into()]);
-    let verdict = parent::run(&job).verdict?;
+    let verdict = socket.replay(|| parent::run(&job)).verdict?;
     if recorded::compare(&args.rerun.of.report, recorded, &verdict, args.rerun.force)? {
         warn(SAME);
     }

@@ -42,12 +42,14 @@ pub(crate) fn replay(args: &ReplayArgs, program: Program) -> Result<u8, HarnessE
     let recorded = recorded::verdict(folder)?;
     let commands =
         mettle_reports::commands::Commands::of(mettle_scenarios::invocation::command(), folder);
-    let target = debug::target(&flags.debug, program, plan.members)?;
+    let located = moment.locate(folder).map_err(HarnessError::Usage)?;
+    let target = debug::target(&flags.debug, located.as_ref(), program, plan.members)?;
     if let Some(target) = target.as_ref().filter(|_| flags.debug.gdb.is_some()) {
         return debug::serve_gdb(flags, target, RunJob::by(program, plan), &recorded);
     }
     let stop = stop(moment, check, folder, &recorded)?.or(event.map(Stop::After));
-    let node = list.node.as_deref().map(host).transpose()?;
+    let node =
+        list.node.clone().or(located.and_then(|it| it.node)).as_deref().map(host).transpose()?;
     let member = node.and_then(Host::member);
     let of = member.filter(|_| stop.is_some());
     let look = InspectOptions { list: list.window(member, stop.is_some()), stop, of, cut_ns: None };
@@ -128,7 +130,10 @@ pub(super) fn stop(
     recorded: &Verdict,
 ) -> Result<Option<Stop>, HarnessError> {
     if !moment.before_violation {
-        return Ok(moment.at.map(Stop::At));
+        return Ok(moment
+            .locate(report)
+            .map_err(HarnessError::Usage)?
+            .map(|it| Stop::At(it.at_ns)));
     }
     let found = asked(recorded, check, report)?;
     let at_ns = found.at_ns.ok_or(HarnessError::NoViolation)?;

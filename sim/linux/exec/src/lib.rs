@@ -33,7 +33,7 @@ pub use freeze::ThreadFreeze;
 pub use machines::{Machines, check_support};
 pub use mettle_kernel::holds::Names;
 pub use mettle_kernel::{Event, ExitStatus, Notice, Totals};
-pub use mettle_ptrace::{Support, claim_core};
+pub use mettle_ptrace::{Copies, Originals, Support, Usage, claim_core, usage};
 pub use process::{Ending, Escape, Process, ProcessView, ThreadView, Watcher, watch};
 #[cfg(feature = "symbols")]
 pub use symbols::{find_functions, functions_at};

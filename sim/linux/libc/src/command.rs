@@ -53,6 +53,13 @@ impl Command {
         Command { is_inside: true, ..Command::new(program) }
     }
 
+    /// Replaces the program by a shell that runs `script`. All that it prints becomes answers.
+    #[doc(hidden)]
+    pub fn shell(self, script: &str) -> Command {
+        let args = vec!["-c".to_owned(), format!("exec 2>&1 </dev/null\n{script}")];
+        Command { program: "sh".into(), args, is_inside: true, reads_requests: true, ..self }
+    }
+
     /// Adds an argument.
     pub fn arg(self, arg: impl ToString) -> Command {
         self.args([arg])

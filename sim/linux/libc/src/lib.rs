@@ -31,7 +31,12 @@ mod tasks;
 mod world;
 
 #[doc(hidden)]
+pub use backend::scheduler::{before_time, now_ns};
+#[doc(hidden)]
 pub use backend::traced::functions_at;
+#[cfg(target_arch = "x86_64")]
+#[doc(hidden)]
+pub use backend::traced::{Side, Snapshot, Unfinished, take_snapshot, usage};
 pub use command::{Command, Executables};
 pub use config::Config;
 #[doc(inline)]

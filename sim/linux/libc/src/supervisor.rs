@@ -3,14 +3,14 @@
 //! An allocation would move those of the run. Only the first wait allocates, and the run starts after that.
 
 use std::io::{Cursor, Write as _};
-use std::sync::OnceLock;
+use std::sync::Mutex;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use crate::backend::busy::{Label, Samples};
-use crate::backend::{self, traced};
+use crate::backend::{self, locked, traced};
 use crate::outcome::Escape;
-use crate::raw;
+use crate::raw::{self, Baton};
 
 /// How often a stuck thread is asked for its stack.
 const STACK_SAMPLES: u32 = 2000;
@@ -29,35 +29,55 @@ pub struct RealTimeLimit {
     pub remedy: &'static str,
 }
 
-static LIMIT: OnceLock<RealTimeLimit> = OnceLock::new();
+static LIMIT: Mutex<Option<RealTimeLimit>> = Mutex::new(None);
+/// The supervisor waits for it while the process is a snapshot.
+pub(crate) static BATON: Baton = Baton::new();
+
+/// What the run tells its supervisor.
+pub(crate) enum Message {
+    Ended(Result<(), Escape>),
+    /// Wait for [`BATON`], and then begin to count the time again.
+    #[cfg_attr(not(target_arch = "x86_64"), allow(dead_code, reason = "no simulation is copied"))]
+    Park,
+}
+
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn park() {
+    backend::tell_supervisor(Message::Park);
+}
 
 impl RealTimeLimit {
-    /// Applies the limit to this process's run, which must not have begun.
+    /// Applies the limit to this process's run, which must not have begun, or must be a new copy.
     pub fn set(self) {
-        LIMIT.get_or_init(|| self);
+        *locked(&LIMIT) = Some(self);
     }
 }
 
-type Ended = Receiver<Result<(), Escape>>;
+type Ended = Receiver<Message>;
 
 /// Waits for the end of the run. Simulated time must advance within each `period`.
 pub(crate) fn supervise(ended: &Ended, period: Duration) -> Result<(), Escape> {
-    let limit = LIMIT.get().map_or(Duration::MAX, |rules| rules.limit);
     let mut waited = Duration::ZERO;
     let mut periods = 0_u32;
     loop {
+        let limit = locked(&LIMIT).as_ref().map_or(Duration::MAX, |rules| rules.limit);
         let before_ns = backend::now_ns();
         let time = period.min(limit.saturating_sub(waited));
         let busy = match wait(ended, time) {
             Ok(busy) => busy,
-            Err(result) => return result,
+            Err(Message::Ended(result)) => return result,
+            Err(Message::Park) => {
+                BATON.wait();
+                (waited, periods) = (Duration::ZERO, 0);
+                continue;
+            }
         };
         if time == period && backend::now_ns() == before_ns && !traced::is_running() {
             return Err(stalled(ended, period));
         }
         waited += time;
         periods += 1;
-        let Some(RealTimeLimit { prefix, remedy, .. }) = LIMIT.get() else { continue };
+        let Some(RealTimeLimit { prefix, remedy, .. }) = &*locked(&LIMIT) else { continue };
         let seconds = waited.as_secs();
         let simulated = backend::now_ns() as f64 / 1e9;
         let state = format_args!(
@@ -76,13 +96,13 @@ pub(crate) fn supervise(ended: &Ended, period: Duration) -> Result<(), Escape> {
     }
 }
 
-/// Waits for `time`, and returns the thread that ran most at its end. The error is the result of a run that has ended.
-fn wait(ended: &Ended, time: Duration) -> Result<Label, Result<(), Escape>> {
+/// Waits for `time`, and returns the thread that ran most at its end. The error is a message that came first.
+fn wait(ended: &Ended, time: Duration) -> Result<Label, Message> {
     let mut samples = Samples::default();
     let quiet = time.saturating_sub(SAMPLE_INTERVAL * BUSY_SAMPLES);
     for pause in std::iter::once(quiet).chain((0..BUSY_SAMPLES).map(|_| SAMPLE_INTERVAL)) {
         match ended.recv_timeout(pause) {
-            Ok(result) => return Err(result),
+            Ok(message) => return Err(message),
             Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => samples.take(),
         }
     }
@@ -95,7 +115,10 @@ fn stalled(ended: &Ended, period: Duration) -> Escape {
     raw::kill_process_after(60);
     let sampled = (0..STACK_SAMPLES).find_map(|attempt| {
         raw::sample_running_thread(attempt > STACK_SAMPLES / 2);
-        ended.recv_timeout(Duration::from_millis(2)).ok()?.err()
+        match ended.recv_timeout(Duration::from_millis(2)).ok()? {
+            Message::Ended(result) => result.err(),
+            Message::Park => None,
+        }
     });
     let reason = format!(
         "a thread made no system call for {period:?}: it may spin on memory, which no other thread can change \

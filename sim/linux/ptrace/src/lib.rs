@@ -7,6 +7,7 @@
 #![doc(hidden)]
 #![cfg(all(target_os = "linux", target_env = "gnu", target_arch = "x86_64"))]
 
+mod copy;
 mod error;
 mod guest;
 mod program;
@@ -16,11 +17,13 @@ mod spin;
 mod tracee;
 mod tuning;
 
+pub use copy::{Copies, Originals};
 pub use error::{BadAddress, Error, Result};
 pub use guest::{Call, Goal, Guest, Handler, SignalInfo, Stop, Support, probe};
 pub use program::Program;
 pub use raw::vdso::{Answer, Clock};
 pub use raw::voidstar;
 pub use snapshot::{Mapping, Snapshot, ThreadId, ThreadState};
+pub use tracee::live::{Usage, end_supervisor, usage};
 pub use tracee::{Debugger, Trap, Traps, WATCHPOINTS_MAX, Watchpoint};
 pub use tuning::{Tuning, claim_core};

@@ -50,7 +50,28 @@ impl Mapping {
         (self.name.starts_with('/') && !self.name.ends_with(" (deleted)")).then_some(&self.name)
     }
 
-    fn parse(line: &str) -> Option<Mapping> {
+    pub(crate) fn len(&self) -> u64 {
+        self.range.end - self.range.start
+    }
+
+    /// Returns the protection with which `mmap` repeats it.
+    pub(crate) fn protection(&self) -> i32 {
+        let bits = [
+            (self.is_readable, libc::PROT_READ),
+            (self.is_writable, libc::PROT_WRITE),
+            (self.is_executable, libc::PROT_EXEC),
+        ];
+        bits.into_iter().filter_map(|(is_set, bit)| is_set.then_some(bit)).sum()
+    }
+
+    /// Returns the flags with which `mmap` replaces it.
+    pub(crate) fn fixed_flags(&self) -> i32 {
+        libc::MAP_FIXED
+            | libc::MAP_NORESERVE
+            | if self.is_shared { libc::MAP_SHARED } else { libc::MAP_PRIVATE }
+    }
+
+    pub(crate) fn parse(line: &str) -> Option<Mapping> {
         let mut fields = line.splitn(6, ' ');
         let (start, end) = fields.next()?.split_once('-')?;
         let access = fields.next()?;

@@ -6,6 +6,7 @@ use std::net::Shutdown;
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::rc::{Rc, Weak};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::raw::{self, Cores, traps};
 
@@ -34,7 +35,9 @@ struct Pinned {
 impl Tuning {
     /// Applies as much as the machine permits. It lasts until the thread's last `Tuning` is dropped.
     pub fn apply() -> Tuning {
-        let applied = CURRENT.with_borrow(Weak::upgrade).unwrap_or_else(|| Rc::new(Applied(pin())));
+        let applied = CURRENT
+            .with_borrow(Weak::upgrade)
+            .unwrap_or_else(|| Rc::new(Applied(claimed().is_none().then(pin).flatten())));
         CURRENT.set(Rc::downgrade(&applied));
         Tuning(applied)
     }
@@ -64,7 +67,19 @@ pub(crate) fn match_traps() {
 ///
 /// Linux often starts two runs on one core, and cannot move them apart once they are pinned.
 pub fn claim_core() {
-    std::mem::forget(pin());
+    *claimed() = pin();
+}
+
+/// Undoes [`claim_core`] for the calling thread.
+pub(crate) fn release_core() {
+    if let Some(pinned) = claimed().take() {
+        raw::set_affinity(&pinned.allowed);
+    }
+}
+
+fn claimed() -> MutexGuard<'static, Option<Pinned>> {
+    static CLAIMED: Mutex<Option<Pinned>> = Mutex::new(None);
+    CLAIMED.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Takes a core's first claim before any core's second, and prefers the core that Linux has chosen.

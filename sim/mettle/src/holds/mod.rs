@@ -116,6 +116,15 @@ pub(crate) fn of_phase(plan: &Plan, origin_ns: Option<u64>) -> Vec<Hold> {
     listed(plan).filter_map(hold).collect()
 }
 
+/// Returns the entries that a plan's boot depends on. No thread is held in a boot that several seeds share.
+pub(crate) fn of_boot(plan: &Plan) -> Vec<PlannedFault> {
+    let in_setup: Vec<u32> = of_phase(plan, None).iter().map(|hold| hold.id).collect();
+    let is_of_boot = |planned: &&PlannedFault| {
+        planned.fault.word() == HOLD_THREADS.name || in_setup.contains(&planned.id)
+    };
+    plan.faults.iter().filter(|_| plan.boot.is_none()).filter(is_of_boot).cloned().collect()
+}
+
 /// Returns the entries that repeat a run's holds. Its traffic began at `origin_ns`.
 pub(crate) fn as_entries(begun: &[Held], origin_ns: Option<u64>) -> Vec<PlannedFault> {
     let as_entry = |(Held { hold, .. }, id): (&Held, u32)| {

@@ -11,7 +11,7 @@ use mettle_world::member::Member;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::lanes::client_host;
+use super::lanes::{FINAL, client_host};
 use super::{Run, State};
 use crate::history::{Impossible, Reply, TEXT_CHARS, quote, verb_and_argument};
 use crate::models::{log, map, register};
@@ -90,6 +90,15 @@ fn has_quoted_number(result: &Value) -> bool {
 }
 
 impl Run {
+    /// Starts the program of every client. An interpreter's start can cost as much as a short run.
+    pub(super) fn start_client_programs(&self) {
+        let Some(clients) = self.system.client_programs() else { return };
+        for host in (1..=self.system.clients.unwrap_or(0)).chain([FINAL]).map(client_host) {
+            self.state().mailboxes.entry(host).or_default();
+            self.world.start_client(host, command(&clients.program, host));
+        }
+    }
+
     pub(super) fn receive_answer(&self, host: Host, line: &str) {
         let state = &mut *self.state();
         let mailbox = state.mailboxes.entry(host).or_default();

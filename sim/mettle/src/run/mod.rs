@@ -12,7 +12,7 @@
 //! | `triggers`, `pending_writes`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
 //! | `leaders`, `actions` | follow which node leads, and take an operator's steps |
 //! | `crash_log` | records the crashes, for the report and for `export` |
-//! | `still` | stops a run at a chosen time, and describes its nodes |
+//! | `still`, `exec` | stop a run at a chosen time, and describe its nodes or run a command on one |
 //! | `impairments` | records what the faults have done to each node |
 //! | `errors`, `exits`, `hangs` | check that an impairment explains each of those |
 //! | `misplaced_data` | notices data that a node keeps outside its disk |
@@ -27,6 +27,7 @@ mod crash_log;
 mod crashes;
 mod engine;
 mod errors;
+mod exec;
 mod exits;
 mod faults;
 mod finale;
@@ -64,14 +65,14 @@ use mettle_plans::inject::config::{disk_config, net_config, place_in_regions, wr
 use mettle_scenarios::Plan;
 use mettle_sweep::child::{NOTICE, announce};
 use mettle_world::member::Member;
-use mettle_world::stream::Streams;
+
 use mettle_world::trace::Trace;
 
-use crate::holds;
 use crate::job::{Job, Observation};
 use crate::rules::NO_PANIC;
 use crate::script::Phase;
 use crate::system::System;
+use crate::{branch, holds};
 pub(crate) use lanes::Traffic;
 pub(crate) use programs::stuck;
 use setup::Timetable;
@@ -102,8 +103,10 @@ pub(crate) struct Ended {
 
 /// Runs the plan. Afterwards the process can only report and exit.
 pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended, Escape> {
-    let (plan, site) = (&holds::without(&job.plan), job.site.as_str().into());
-    let streams = Streams::forked(plan.seed, job.fork);
+    let has_boot = branch::has_boot(&job.plan, system);
+    let with_holds = if has_boot { branch::boot_part(&job.plan) } else { job.plan.clone() };
+    let (plan, site) = (&holds::without(&with_holds), job.site.as_str().into());
+    let streams = branch::streams(plan);
     let config = Config {
         streams,
         net: net_config(plan),
@@ -124,7 +127,6 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
     let budget = FaultBudget::new(plan.members, plan.unrestricted);
     let delays = job.delays.clone();
     let loops = job.loops.clone();
-    let with_holds = job.plan.clone();
     let observation = job.observation.clone();
     let main = move |world: World| {
         world.delay(delays);
@@ -145,7 +147,7 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
     Ok(Ended { state, totals, log })
 }
 
-fn real_time_limit(job: &Job) -> RealTimeLimit {
+pub(crate) fn real_time_limit(job: &Job) -> RealTimeLimit {
     let remedy = if job.rules.settings.is_some() {
         "`--max-run-seconds` raises the limit"
     } else {
@@ -158,7 +160,7 @@ fn real_time_limit(job: &Job) -> RealTimeLimit {
 impl Run {
     async fn main(self, with_holds: Plan, observation: Observation) {
         self.prepare(&with_holds);
-        self.until_stop(&observation, self.stages(&with_holds)).await;
+        self.until_stop(&observation, self.stages()).await;
         self.report_panics();
         self.count_disk_effects(&mut self.state());
         self.collect_stacks();
@@ -171,14 +173,10 @@ impl Run {
     }
 
     fn prepare(&self, with_holds: &Plan) {
-        self.world.holds(|held| {
-            if holds::are_drawn(with_holds) {
-                held.draw(self.world.streams, &Member::all(self.plan.members).collect::<Vec<_>>());
-            }
-            held.list(holds::of_phase(with_holds, None));
-        });
+        self.draw_holds(with_holds);
+        self.world.holds(|held| held.list(holds::of_phase(with_holds, None)));
         place_in_regions(&self.plan, &self.world.net);
-        self.world.disk.set_writeback(writeback(&self.plan));
+
         self.world.set_file_system(self.system.rules.file_system);
         let run = self.clone();
         self.world.observe(move |host, happened| run.observe(host, happened));
@@ -198,17 +196,23 @@ impl Run {
         }
     }
 
-    async fn stages(&self, with_holds: &Plan) {
-        let has_readiness = self.system.roles().iter().any(|role| role.ready.is_some());
-        if self.system.scripts_of(Phase::Setup).next().is_none() && !has_readiness {
-            // The faults come first, so that those that wait from time zero see the first start.
-            self.start_traffic(0, with_holds);
+    fn draw_holds(&self, with_holds: &Plan) {
+        if holds::are_drawn(with_holds) {
+            let members: Vec<_> = Member::all(self.plan.members).collect();
+            self.world.holds(|held| held.draw(self.world.streams, &members));
+        }
+    }
+
+    async fn stages(&self) {
+        if branch::has_boot(&self.plan, &self.system) {
             self.start_nodes();
-        } else {
-            self.start_nodes();
-            if let Some(origin_ns) = self.set_up().await {
-                self.start_traffic(origin_ns, with_holds);
+            if let Some((origin_ns, job)) = self.set_up().await {
+                self.start_traffic(origin_ns, &job);
             }
+        } else {
+            // The faults come first, so that those that wait from time zero see the first start.
+            self.start_traffic(0, &branch::job());
+            self.start_nodes();
         }
         self.until(self.plan.duration_ns, |_| false).await;
         self.await_progress().await;
@@ -225,8 +229,13 @@ impl Run {
         self.start_checker();
     }
 
-    fn start_traffic(&self, origin_ns: u64, with_holds: &Plan) {
+    fn start_traffic(&self, origin_ns: u64, Job { plan: with_holds, end_ns, .. }: &Job) {
         self.state().origin_ns = Some(origin_ns);
+        self.state().cut_ns = end_ns.map(|end_ns| origin_ns.saturating_add(end_ns));
+        self.world.disk.set_writeback(writeback(&self.plan));
+        if with_holds.boot.is_some() {
+            self.draw_holds(with_holds);
+        }
         self.world.holds(|held| {
             held.list(holds::of_phase(with_holds, Some(origin_ns)));
             held.until_ns = Some(self.plan.duration_ns);

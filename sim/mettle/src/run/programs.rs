@@ -115,6 +115,9 @@ impl Run {
     pub(super) fn observe_notice(&self, host: Host, notice: Notice<'_>) {
         match notice {
             Notice::Answer(line) if host == checker_program::HOST => self.receive_verdict(line),
+            Notice::Answer(line) if host.member().is_some() => {
+                self.state().receive_exec_output(line);
+            }
             Notice::Answer(line) => self.receive_answer(host, line),
             Notice::Assertion(line) => self.receive_assertion(host, line),
             Notice::Escape(reason) => {

@@ -1,7 +1,7 @@
 //! The setup phase, which has no faults and ends with all disks synced.
 
 use std::ops::Deref;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::time::{MILLISECOND, SECOND};
@@ -10,13 +10,18 @@ use mettle_world::member::Member;
 
 use super::Run;
 use super::lanes::Traffic;
+use crate::job::Job;
 use crate::schedule::delay;
 use crate::script::Phase;
+use crate::{branch, holds};
 
 /// The time that a node without a readiness test gets to start, before the setup calls them (ns).
 pub(super) const START_NS: u64 = SECOND;
 
-/// The plan of a run. Its times move to the end of the setup, once that is known.
+/// The time that the programs of the clients get to start, within a boot that several runs share (ns).
+const CLIENT_START_NS: u64 = SECOND / 4;
+
+/// The plan of a run. During a boot it has only what that may know, and then its times count from the end of the boot.
 pub(super) struct Timetable {
     written: Plan,
     delayed: OnceLock<Plan>,
@@ -37,27 +42,32 @@ impl Deref for Timetable {
 }
 
 impl Run {
-    /// Returns the time at which the traffic begins (ns), unless the setup fails.
-    pub(super) async fn set_up(&self) -> Option<u64> {
+    /// Returns the time at which the traffic begins (ns) and the job that has it, unless the setup fails.
+    pub(super) async fn set_up(&self) -> Option<(u64, Arc<Job>)> {
         if self.system.roles().iter().any(|role| role.ready.is_none() && !role.joins_later()) {
             self.until(START_NS, |_| false).await;
         }
         self.await_readiness().await;
         self.run_in_order(Phase::Setup).await;
+        if self.plan.boot.is_some() && self.state().findings.is_empty() {
+            self.start_client_programs();
+            self.until(self.world.now_ns() + CLIENT_START_NS, |_| false).await;
+        }
         if !self.state().findings.is_empty() {
             return None;
         }
         let synced = Member::all(self.plan.members).map(|member| self.sync_disk(member));
         let origin_ns = synced.max()?.next_multiple_of(MILLISECOND);
         self.until(origin_ns, |_| false).await;
+        let job = branch::end_boot();
         let plan = self.plan.delayed.get_or_init(|| {
-            let mut plan = self.plan.written.clone();
+            let mut plan = holds::without(&job.plan);
             delay(&mut plan, origin_ns);
             plan
         });
         let traffic = Traffic::new(plan, &self.system);
         self.state().traffic = traffic;
-        Some(origin_ns)
+        Some((origin_ns, job))
     }
 
     /// Returns when everything that is on the disk now will be durable (ns).

@@ -97,6 +97,10 @@ pub(crate) struct State {
     /// The exits that are still to be checked, with their indexes in the timeline.
     pub(super) unchecked_exits: Vec<UncheckedExit>,
     pub(super) serving: Serving,
+    /// When the run is cut short, because its result is known by then (ns).
+    pub(super) cut_ns: Option<u64>,
+    /// What the user's command has printed, while it runs.
+    pub(super) exec_output: Option<String>,
     pub(crate) restarts: u64,
     /// How often each probe was reached.
     pub(crate) probes: BTreeMap<&'static str, u64>,

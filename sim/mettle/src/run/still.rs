@@ -24,6 +24,8 @@ pub(crate) struct Still {
     faults: Vec<String>,
     /// The lines that tell how to open the core file, if one was wanted.
     core: Option<Result<Vec<String>, String>>,
+    /// The output of the user's command, if there was one.
+    exec: Option<Result<String, String>>,
 }
 
 struct Node {
@@ -35,7 +37,7 @@ struct Node {
 }
 
 impl Run {
-    /// Runs `stages` until they end, or until the time that `observation` names.
+    /// Runs `stages` until they end, or until the time that the job names.
     pub(super) async fn until_stop(
         &self,
         observation: &Observation,
@@ -43,14 +45,25 @@ impl Run {
     ) {
         let stop_ns = observation.stop_ns.filter(|_| !observation.is_for_gdb());
         let mut stages = pin!(stages);
-        let mut stop = pin!(self.world.wait(stop_ns.unwrap_or(u64::MAX), |_| false));
+        let mut stop = pin!(async {
+            // A job's end is known only once its traffic has begun.
+            let stop_ns = stop_ns.unwrap_or(u64::MAX);
+            if self.world.wait(stop_ns, |_| self.state().cut_ns.is_some()).await {
+                let cut_ns = self.state().cut_ns.unwrap_or(u64::MAX);
+                self.world.wait(stop_ns.min(cut_ns), |_| false).await;
+            }
+        });
         poll_fn(|context| match stages.as_mut().poll(context) {
             Poll::Pending => stop.as_mut().poll(context).map(drop),
             Poll::Ready(()) => Poll::Ready(()),
         })
         .await;
         if stop_ns.is_some_and(|stop_ns| stop_ns <= self.world.now_ns()) {
-            let still = self.capture(observation.request.clone());
+            let mut still = self.capture(observation.request.clone());
+            still.nodes.retain(|node| observation.node.is_none_or(|wanted| wanted == node.member));
+            if let Some((member, script)) = observation.node.zip(observation.exec.clone()) {
+                still.exec = Some(self.exec(member, script).await);
+            }
             self.state().still = Some(still);
         }
     }
@@ -70,7 +83,7 @@ impl Run {
         let faults = active.map(|span| {
             format!("{} {} since {}", span.name, span.shown_target(), time(span.start_ns))
         });
-        Still { at_ns, nodes, faults: faults.collect(), core }
+        Still { at_ns, nodes, faults: faults.collect(), core, exec: None }
     }
 
     fn capture_node(&self, member: Member) -> Node {
@@ -99,6 +112,9 @@ impl Still {
 
     /// Returns the text for a terminal, or why the core file could not be written.
     pub(crate) fn describe(self, log: &[LogLine]) -> Result<String, String> {
+        if let Some(output) = self.exec {
+            return output.map(|text| printable(&text).to_string());
+        }
         let mut text = format!("at {}\n", time(self.at_ns));
         for fault in &self.faults {
             let _ = writeln!(text, "fault: {}", printable(fault));

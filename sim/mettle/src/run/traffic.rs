@@ -97,7 +97,7 @@ impl Run {
 
     /// Returns `None` at the end of the lane.
     pub(super) fn next(&self, lane: u16) -> Option<Next<Step>> {
-        if self.is_engine_stopping() {
+        if self.is_engine_stopping() || self.state().exec_output.is_some() {
             return None;
         }
         let (traffic, now_ns) = (&mut self.state().traffic, self.world.now_ns());

@@ -17,7 +17,7 @@ use super::trials::Trials;
 use super::{Problem, focus};
 use crate::check::OF_HISTORY;
 use crate::holds;
-use crate::job::Judged;
+use crate::job::{Job, Judged};
 use crate::rules::{ALWAYS, CONVERGE, NO_HANG, NO_PANIC};
 use crate::scenario::require_topology;
 
@@ -41,6 +41,8 @@ pub(super) struct Candidates<'a> {
     needs_faults: bool,
     /// Whether the failure is a node that keeps exiting with one error, which shows long before the deadline.
     is_crash_loop: bool,
+    /// Whether the failure is one of the history, which a run finds only at its end, however early that shows it.
+    may_cut: bool,
     trials: Trials<'a, Option<Found>>,
 }
 
@@ -74,16 +76,17 @@ impl<'a> Candidates<'a> {
             original,
             needs_faults: false,
             is_crash_loop: finding.checker == CONVERGE && quoted(finding).is_some(),
+            may_cut: OF_HISTORY.contains(&finding.checker.as_str()),
             trials,
         };
         candidates.needs_faults = runner.test.system.has_own_checks()
-            && candidates.fails_without_faults(original, false) == Ok(false);
+            && candidates.fails_without_faults(original, None) == Ok(false);
         Ok(candidates)
     }
 
     /// A candidate without a verdict does not fail in the same way. The search confirms a short run with a whole one.
-    fn run(&self, mut plan: Plan, is_short: bool) -> Result<Option<Found>, Stop> {
-        if is_short && self.is_crash_loop {
+    fn run(&self, mut plan: Plan, beyond_ns: Option<u64>) -> Result<Option<Found>, Stop> {
+        if beyond_ns.is_some() && self.is_crash_loop {
             plan.converge_ns = plan.converge_ns.min(SHORT_CONVERGE_NS);
         }
         let is_same = |judged: &Judged| {
@@ -92,17 +95,23 @@ impl<'a> Candidates<'a> {
         let summarize = |judged: Result<Judged, Problem>| {
             Ok(judged.ok().filter(is_same).and_then(|judged| found(&judged, &self.bucket)))
         };
-        self.trials.run(self.runner.job(plan), summarize).ok().flatten().ok_or(Stop::Time)
+        let end_ns =
+            beyond_ns.filter(|_| self.may_cut).map(|beyond_ns| plan.duration_ns + beyond_ns);
+        self.trials
+            .run(Job { end_ns, ..self.runner.job(plan) }, summarize)
+            .ok()
+            .flatten()
+            .ok_or(Stop::Time)
     }
 
-    fn fails_without_faults(&self, plan: &Plan, is_short: bool) -> Result<bool, Stop> {
+    fn fails_without_faults(&self, plan: &Plan, beyond_ns: Option<u64>) -> Result<bool, Stop> {
         Ok(plan.faults.is_empty()
-            || self.run(Plan { faults: Vec::new(), ..plan.clone() }, is_short)?.is_some())
+            || self.run(Plan { faults: Vec::new(), ..plan.clone() }, beyond_ns)?.is_some())
     }
 
-    fn evaluate(&self, plan: Plan, is_short: bool) -> Result<Option<Smallest>, Stop> {
-        let Some(found) = self.run(plan.clone(), is_short)? else { return Ok(None) };
-        let is_spurious = self.needs_faults && self.fails_without_faults(&plan, is_short)?;
+    fn evaluate(&self, plan: Plan, beyond_ns: Option<u64>) -> Result<Option<Smallest>, Stop> {
+        let Some(found) = self.run(plan.clone(), beyond_ns)? else { return Ok(None) };
+        let is_spurious = self.needs_faults && self.fails_without_faults(&plan, beyond_ns)?;
         Ok((!is_spurious).then_some(Smallest { plan, found }))
     }
 
@@ -154,7 +163,6 @@ impl<'a> Candidates<'a> {
 }
 
 impl Evaluator for Candidates<'_> {
-    /// A run ends at its first finding, and little follows its traffic. So only a crash loop is cut short.
     fn first(
         &mut self,
         candidates: usize,
@@ -163,7 +171,7 @@ impl Evaluator for Candidates<'_> {
     ) -> Result<Option<Hit>, Stop> {
         let work = |place| {
             let plan = plan(place).filter(|plan| self.is_fair(plan))?;
-            let smallest = self.evaluate(plan, beyond_ns.is_some()).transpose()?;
+            let smallest = self.evaluate(plan, beyond_ns).transpose()?;
             Some(smallest.map(|smallest| Hit { place, smallest }))
         };
         let hit = pool::first(0..candidates, self.runner.jobs, work).transpose()?;

@@ -1,10 +1,11 @@
 //! `cargo mettle export`: writes a node's disk as it was after a crash, or all disks at one time.
 
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use mettle_checker::display::time;
 use mettle_reports::program;
+use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 use mettle_world::member::Member;
 
@@ -66,7 +67,13 @@ fn listing(crashes: &[Crash], chosen: Option<usize>, most: usize) -> String {
 }
 
 impl Runner {
-    fn export_all(&self, plan: Plan, at_ns: u64, directory: PathBuf) -> Result<String, Problem> {
+    fn export_all(
+        &self,
+        report: &Path,
+        (plan, recorded): (Plan, Verdict),
+        at_ns: u64,
+        directory: PathBuf,
+    ) -> Result<String, Problem> {
         let nodes = Member::all(plan.members)
             .map(|member| directory.join(member.to_string()).display().to_string());
         let text = format!(
@@ -77,17 +84,19 @@ impl Runner {
         let mut job = self.job(plan);
         job.observation.stop_ns = Some(at_ns);
         job.output.export_all = Some(directory);
-        self.run(&job).map(|_| text)
+        self.run_to_stop(&job, report, &recorded, false).map(|_| text)
     }
 
     pub(super) fn export(&mut self, request: &Export) -> Result<String, Problem> {
         let destination = request.destination()?;
-        let (plan, judged) = self.reproduce(&request.report, false)?;
+        let (report, recorded) = (&*request.report, self.read(&request.report)?);
         if let Some((directory, at_ns)) =
-            destination.clone().zip(moment_ns(&request.moment, &judged.verdict, None)?)
+            destination.clone().zip(moment_ns(&request.moment, report, &recorded.1, None)?)
         {
-            return self.export_all(plan, at_ns, directory);
+            self.pin_files(report);
+            return self.export_all(report, recorded, at_ns, directory);
         }
+        let (plan, judged) = self.reproduce(report, false)?;
         let node = request.node.as_deref().map(|name| member(name, &judged.verdict)).transpose()?;
         let (crashes, chosen) = (&judged.crashes, request.choose(&judged, node.map(u32::from)));
         let Some(directory) = destination else {

@@ -37,6 +37,7 @@ mod runner;
 mod seed_runs;
 mod sequence;
 mod shrink;
+mod snapshots;
 mod standalone;
 mod start;
 mod summary;
@@ -47,7 +48,6 @@ mod why;
 
 use std::io::Write as _;
 use std::ops::Range;
-use std::os::fd::AsFd as _;
 use std::panic::Location;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -57,7 +57,7 @@ use mettle_reports::program;
 use mettle_world::member::Member;
 
 use crate::FileSystem;
-use crate::job::{Aborted, CHILD, Job, MARKER};
+use crate::job::{self, Aborted, CHILD, Job, JobResult};
 use crate::process::isolated;
 use crate::process::request::NODE;
 use crate::scenario::{Options, Source};
@@ -196,12 +196,10 @@ impl Test {
 
 /// Performs the job on the standard input, with the test that `find` returns for it.
 fn child(find: impl FnOnce(&Job) -> Result<Test, String>) -> ! {
-    // A killed thread may hold the lock of the standard output.
-    let output = std::io::stdout().as_fd().try_clone_to_owned().map(std::fs::File::from);
-    let input = std::io::stdin().as_fd().try_clone_to_owned().map(std::fs::File::from);
-    let result = input.map_err(|error| error.to_string()).and_then(|mut input| {
-        let job = Job::read(&mut input)?;
-        let test = find(&job)?;
+    // The first use of either stream allocates, which the run must not depend on.
+    let _ = std::io::stdout();
+    let result = job::input().and_then(|mut input| Job::read(&mut input)).and_then(|job| {
+let test = find(&job)?;
         if job.site != test.site() {
             return Err(format!(
                 "a test can have only one system from its first `try_run` on, and this one has one at {} and at {}",
@@ -211,17 +209,18 @@ fn child(find: impl FnOnce(&Job) -> Result<Test, String>) -> ! {
         }
         crate::executables::file_policy::apply(job.pinned.clone(), &test.file_words, &job.needed);
         let system = System { rules: job.rules.clone(), ..test.system };
-        crate::report::perform(&job, &system, &mut input)
+        crate::report::perform(job, &system)
     });
-    let result = result.map_err(|reason| Aborted {
-        reason,
-        stuck: crate::run::stuck(),
-        correction: crate::executables::file_policy::correction(),
-    });
-    let line =
-        format!("{MARKER}{}\n", serde_json::to_string(&result).expect("a result serializes"));
-    let is_written = output.and_then(|mut output| output.write_all(line.as_bytes())).is_ok();
-    mettle_libc::exit_now(u8::from(!is_written))
+
+    let result = match result {
+        Ok(judged) => JobResult::Judged(Box::new(judged)),
+        Err(reason) => JobResult::Aborted(Aborted {
+            reason,
+            stuck: crate::run::stuck(),
+            correction: crate::executables::file_policy::correction(),
+        }),
+    };
+    mettle_libc::exit_now(u8::from(!job::answer(result)))
 }
 
 /// Prints to the standard error itself, which libtest does not capture.

@@ -12,11 +12,12 @@ use mettle_sweep::child::Cost;
 use mettle_sweep::console::Console;
 use mettle_sweep::flags::{Moment, ReplayFlags};
 use mettle_world::member::Member;
+use mettle_world::stream::Fork;
 
 use super::failure::{view, wanted};
 use super::runner::Runner;
 use super::{Problem, say};
-use crate::job::Judged;
+use crate::job::{Job, Judged, Observation};
 use crate::origin::Origin;
 use crate::report::commands;
 
@@ -26,6 +27,7 @@ const ADDED_CHARS: usize = 300;
 /// Returns the time that `--at` or `--before-violation` names in a recorded run (ns).
 pub(super) fn moment_ns(
     moment: &Moment,
+    report: &Path,
     recorded: &Verdict,
     check: Option<&str>,
 ) -> Result<Option<u64>, Problem> {
@@ -37,7 +39,7 @@ pub(super) fn moment_ns(
         return Ok(Some(at_ns.saturating_sub(1)));
     }
     let end_ns = (recorded.sim_seconds * 1e9) as u64;
-    match moment.at {
+    match moment.locate(report).map_err(Problem::Error)?.map(|it| it.at_ns) {
         Some(at_ns) if end_ns < at_ns => {
             Err(Problem::Error(format!("the run ends at {}, before {}", time(end_ns), time(at_ns))))
         }
@@ -146,49 +148,123 @@ impl Runner {
         Ok((plan, judged))
     }
 
+    /// Returns whether nothing that a run has depended on so far differs from what a report has recorded.
+    pub(super) fn is_unchanged(&self, report: &Path, recorded: &Verdict, judged: &Judged) -> bool {
+        let now = Origin::of(&self.program, self.test.system.rules.settings.is_some());
+        now.is_ok_and(|now| now.changes_since(report, "").is_some_and(|changes| changes.is_empty()))
+            && changed_files(report, judged).is_none()
+            && recorded.plan_hash == judged.verdict.plan_hash
+    }
+
+    /// Runs a job that stops at a time. The whole plan runs too, unless the report shows that it would be the recorded run.
+    pub(super) fn run_to_stop(
+        &self,
+        job: &Job,
+        report: &Path,
+        recorded: &Verdict,
+        force: bool,
+    ) -> Result<(Judged, bool), Problem> {
+        let mut job = job.clone();
+        job.output.has_executables = true;
+        let stopped = self.run(&job)?;
+        let is_same = self.is_unchanged(report, recorded, &stopped)
+            || self.compare_with(
+                report,
+                recorded,
+                &self.run(&self.job_around(job.plan, None))?,
+                force,
+            )?;
+        Ok((stopped, is_same))
+    }
+
+    /// Shows the nodes at a time, or the output of a command on one of them.
+    fn replay_to(
+        &self,
+        flags: &ReplayFlags,
+        mut job: Job,
+        recorded: &Verdict,
+        stop_ns: u64,
+        node: Option<Member>,
+    ) -> Result<u8, Problem> {
+        let ReplayFlags { rerun, moment, debug, .. } = flags;
+        let (report, check) = (&*rerun.of.report, rerun.of.check.as_deref());
+        let core = target(debug.core.as_ref(), "core", &job.plan, recorded)?;
+        let request = core.map(|target| {
+            let path = program::resolve(report).join(target.core_name());
+            Request { target, output: Output::Core(path) }
+        });
+        let node = node.or((job.plan.members == 1).then(Member::first));
+        if debug.exec.is_some() {
+            node.ok_or_else(|| {
+                Problem::error("name the node on which the command runs, such as `--node m2`")
+            })?;
+            // No fault starts after a fork.
+            job.fork = Some(Fork { at_ns: stop_ns + 1, number: 0 });
+        }
+        job.output.around_ns = moment.before_violation.then_some(stop_ns + 1);
+        job.output.has_stacks = false;
+        job.observation = Observation {
+            stop_ns: Some(stop_ns),
+            request,
+            node,
+            exec: debug.exec.clone(),
+            ..job.observation
+        };
+        let (judged, is_same) = self.run_to_stop(&job, report, recorded, rerun.force)?;
+        let console = Console::new(rerun.json).with_verbose(flags.verbose);
+        judged
+            .listing
+            .iter()
+            .chain(&judged.events[0])
+            .filter(|_| debug.exec.is_none())
+            .for_each(|line| console.text(line));
+        console.text(judged.still.as_deref().unwrap_or("this run ends before that time\n"));
+        let mut view = mettle_reports::view::of_report(report, check, &commands(report))
+            .map_err(Problem::error)?;
+        view.rows.retain(|(label, _)| *label != "reproduce");
+        let run = if is_same { "the same as recorded" } else { "not the recorded run" };
+        if moment.before_violation && job.output.window.is_none() && debug.exec.is_none() {
+            view.rows.push(("replay", run.to_owned()));
+            console.verdict(&view);
+        } else {
+            say(&format!("{}; the run is {run}", view.brief()));
+        }
+        console.object(&view.json(&fields(
+            recorded,
+            Cost::default(),
+            &report.to_string_lossy(),
+        )))?;
+        Ok(view.status.exit_code())
+    }
+
     pub(super) fn replay(&mut self, flags: &ReplayFlags) -> Result<u8, Problem> {
         let ReplayFlags { rerun, list, moment, debug, .. } = flags;
         let (report, check) = (&*rerun.of.report, rerun.of.check.as_deref());
         let (plan, recorded) = self.read(report)?;
         self.pin_files(report);
-        let stop_ns = moment_ns(moment, &recorded, check)?;
-        let core = target(debug.core.as_ref(), "core", &plan, &recorded)?;
-        let gdb = target(debug.gdb.as_ref(), "gdb", &plan, &recorded)?;
-        let around_ns =
-            stop_ns.filter(|_| moment.before_violation && gdb.is_none()).map(|ns| ns + 1);
-        let mut job = self.job_around(plan.clone(), around_ns);
-        let node = list.node.as_deref().map(|name| member(name, &recorded)).transpose()?;
+        let stop_ns = moment_ns(moment, report, &recorded, check)?;
+        let located = moment.locate(report).map_err(Problem::Error)?;
+        let gdb = debug.gdb_target(located.as_ref()).map_err(Problem::Error)?;
+        let gdb = target(gdb.as_ref(), "gdb", &plan, &recorded)?;
+        let mut job = self.job_around(plan, None);
+        let node = list.node.clone().or(located.and_then(|it| it.node));
+        let node = node.map(|name| member(&name, &recorded)).transpose()?;
         job.output.window = list.window(node, stop_ns.is_some());
-        let socket = gdb
-            .as_ref()
-            .map(|_| Socket::reserve(debug.stdio))
-            .transpose()
-            .map_err(Problem::error)?;
-        if let Some((socket, target)) = socket.as_ref().zip(gdb) {
-            job.observation.stop_ns = stop_ns;
-            job.observation.request = Some(socket.request(target));
-        }
         let mut cost = Cost::default();
-        let mut judged = self.run_and_add(&job, &mut cost)?;
-        // Only a whole run shows whether it is the recorded one.
+        let mut judged = match (stop_ns, gdb) {
+            (Some(stop_ns), None) => return self.replay_to(flags, job, &recorded, stop_ns, node),
+            (_, Some(target)) => {
+                let socket = Socket::reserve(debug.stdio).map_err(Problem::error)?;
+                job.observation.stop_ns = stop_ns;
+                job.observation.request = Some(socket.request(target));
+                socket.replay(|| self.run_and_add(&job, &mut cost))?
+            }
+            (None, None) => self.run_and_add(&job, &mut cost)?,
+        };
         let is_same = self.compare_with(report, &recorded, &judged, rerun.force)?;
         // With `--stdio`, the standard output belongs to gdb.
         let console = Console::new(rerun.json || debug.stdio).with_verbose(flags.verbose);
-        judged.listing.iter().chain(&judged.events[0]).for_each(|line| console.text(line));
-        if stop_ns.is_some() && socket.is_none() {
-            let mut job = self.job(plan);
-            job.observation.stop_ns = stop_ns;
-            job.observation.request = core.map(|target| {
-                let path = program::resolve(report).join(target.core_name());
-                Request { target, output: Output::Core(path) }
-            });
-            console.text(
-                &self
-                    .run(&job)?
-                    .still
-                    .unwrap_or_else(|| "this run ends before that time\n".to_owned()),
-            );
-        }
+        judged.listing.iter().for_each(|line| console.text(line));
         let changed = changed_files(report, &judged);
         let added = self.pinned.added.iter().map(|path| path.display().to_string());
         let added = cut(&added.collect::<Vec<_>>().join(", "), ADDED_CHARS);
@@ -204,7 +280,7 @@ impl Runner {
         }
         let mut view = view(&judged, check, report);
         view.rows.retain(|(label, _)| *label != "reproduce");
-        if job.output.window.is_some() || stop_ns.is_some() && around_ns.is_none() {
+        if job.output.window.is_some() || stop_ns.is_some() {
             say(&format!("{}; the run is {run}", view.brief()));
         } else {
             view.rows.push(("replay", run));

@@ -1,9 +1,9 @@
 //! Runs jobs in child processes.
 
 use std::collections::BTreeSet;
-use std::io;
+
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Command, Output};
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -15,12 +15,14 @@ use mettle_scenarios::system::Meanings;
 use mettle_scenarios::time::SECOND;
 use mettle_scenarios::{Plan, Scenario, seeds};
 use mettle_sweep::child::{self, Cost};
+use mettle_sweep::interrupt;
 
 use super::arguments::Target;
+use super::snapshots::Snapshots;
 use super::{Problem, Test, say};
 use crate::executables::Executables;
 use crate::executables::file_policy::{Correction, Pinned};
-use crate::job::{self, Aborted, CHILD, Job, Judged, MARKER, Stuck};
+use crate::job::{self, Aborted, CHILD, ChildAnswer, Job, JobResult, Judged, MARKER, Stuck};
 use crate::scenario::Source;
 use crate::{fault_list, holds, known, origin, saved, scenario};
 
@@ -55,6 +57,7 @@ pub(super) struct Runner {
     pub(super) pinned: Pinned,
     /// Whether it carries out a command, and not the runs of a `#[test]`.
     pub(super) is_command: bool,
+    pub(super) snapshots: Snapshots,
 }
 
 /// Says once that a file is not given to the program whose argument has its name.
@@ -164,6 +167,7 @@ impl Runner {
             jobs: mettle_sweep::pool::cores(),
             pinned: Pinned::default(),
             is_command: false,
+            snapshots: Snapshots::default(),
         })
     }
 
@@ -203,6 +207,9 @@ impl Runner {
             plan,
             rules: self.test.system.rules.clone(),
             fork: None,
+            end_ns: None,
+            snapshot: None,
+            shares_start: false,
             keeps_all_events: false,
             delays: Vec::new(),
             loops: Vec::new(),
@@ -256,36 +263,39 @@ impl Runner {
         let failed = |reason: String| {
             Problem::Error(format!("seed {} has no verdict: {reason}", job.plan.seed))
         };
-        let (Output { status, stdout, stderr }, cost) =
-            self.child(job).map_err(|error| failed(format!("cannot start a child: {error}")))?;
-        total.cpu_seconds += cost.cpu_seconds;
-        total.wall_seconds += cost.wall_seconds;
-        total.peak_mb = total.peak_mb.max(cost.peak_mb);
-        let stdout = String::from_utf8_lossy(&stdout);
-        let Some((_, result)) = stdout.rsplit_once(MARKER) else {
-            let stderr = abridged(&String::from_utf8_lossy(&stderr), STDERR_CHARS);
-            return Err(failed(format!("its process ended with {status}\n{stderr}")));
+        let mut cost = Cost::default();
+        // The nodes of a single process depend on its addresses, which a snapshot would move.
+        let may_share = job.shares_start && !self.test.system.is_single_process();
+        let was_interrupted = interrupt::is_set();
+        let result = match may_share.then(|| self.snapshots.run(self, job, &mut cost)).flatten() {
+            Some(result) => Ok(result),
+            None if !was_interrupted && interrupt::is_set() => Err("it was interrupted".to_owned()),
+            None => self.run_from_start(job, &mut cost),
         };
-        match serde_json::from_str(result).map_err(|error| failed(error.to_string()))? {
-            Ok(judged) => {
-                Ok(Judged { real_time: Duration::from_secs_f64(cost.wall_seconds), ..judged })
+        total.add(cost);
+        match result.map_err(failed)? {
+            JobResult::Judged(judged) => {
+                Ok(Judged { real_time: Duration::from_secs_f64(cost.wall_seconds), ..*judged })
             }
-            Err(Aborted { correction: Some(correction), .. }) => {
+            JobResult::Snapshot { .. } | JobResult::NoSnapshot(_) => {
+                unreachable!("no snapshot was asked for")
+            }
+            JobResult::Aborted(Aborted { correction: Some(correction), .. }) => {
                 self.correct(job, correction, total)
             }
-            Err(Aborted { stuck: Some(Stuck::Counting(site)), .. })
+            JobResult::Aborted(Aborted { stuck: Some(Stuck::Counting(site)), .. })
                 if job.loops.len() < LOOPS_MAX && !job.loops.contains(&site) =>
             {
                 let loops = [&job.loops[..], &[site]].concat();
                 self.run_and_add(&Job { loops, ..job.clone() }, total)
             }
-            Err(Aborted { stuck: Some(Stuck::Computing(place)), .. })
+            JobResult::Aborted(Aborted { stuck: Some(Stuck::Computing(place)), .. })
                 if job.delays.len() < DELAYS_MAX =>
             {
                 let delays = [&job.delays[..], &[place]].concat();
                 self.run_and_add(&Job { delays, ..job.clone() }, total)
             }
-            Err(Aborted { reason, .. }) => Err(failed(reason)),
+            JobResult::Aborted(Aborted { reason, .. }) => Err(failed(reason)),
         }
     }
 
@@ -311,22 +321,39 @@ impl Runner {
         result
     }
 
-    fn child(&self, job: &Job) -> io::Result<(Output, Cost)> {
+    fn run_from_start(&self, job: &Job, total: &mut Cost) -> Result<JobResult, String> {
+        let ended =
+            job.encode().and_then(|input| child::run_attached(&mut self.command(job), &input));
+        let (Output { status, stdout, stderr }, cost) =
+            ended.map_err(|error| format!("cannot start a child: {error}"))?;
+        total.add(cost);
+        let stdout = String::from_utf8_lossy(&stdout);
+        let Some((_, answer)) = stdout.rsplit_once(MARKER) else {
+            let stderr = abridged(&String::from_utf8_lossy(&stderr), STDERR_CHARS);
+            return Err(format!("its process ended with {status}\n{stderr}"));
+        };
+        serde_json::from_str(answer)
+            .map(|ChildAnswer { result, .. }| result)
+            .map_err(|error| error.to_string())
+    }
+
+    /// Returns the command that starts a child for a job.
+    pub(super) fn command(&self, job: &Job) -> Command {
         mettle_libc::fix_addresses();
         let mut command =
             self.program.command(&[CHILD.into(), job.rules.earlier_runs.to_string().into()]);
         // Otherwise libtest's main thread wakes up after a minute to print a warning, and allocates during the run.
         command.arg("--test-threads=1");
-        let inherited = std::env::var(TUNABLES).map_or_else(|_| String::new(), |it| it + ":");
-        command
-            .env(TUNABLES, inherited + FILLED_HEAP)
-            .env_remove(seeds::VARIABLE)
-            .env_remove(CALLER_DIRECTORY)
-            .env_remove(CALLER_COMMAND);
+        // None of a system file's code runs in the child itself.
+        if job.rules.settings.is_none() {
+            let inherited = std::env::var(TUNABLES).map_or_else(|_| String::new(), |it| it + ":");
+            command.env(TUNABLES, inherited + FILLED_HEAP);
+        }
+        command.env_remove(seeds::VARIABLE).env_remove(CALLER_DIRECTORY).env_remove(CALLER_COMMAND);
         // The node's disk hides that directory.
         if std::env::temp_dir().starts_with(mettle_libc::DATA_DIR) {
             command.env("TMPDIR", "/tmp");
         }
-        child::run_attached(&mut command, &job.encode()?)
+        command
     }
 }

@@ -15,7 +15,7 @@ use mettle_sweep::{Cause, CrashPoints, FileHashes, Outcome, RunRecord, digest};
 use super::runner::Runner;
 use super::{Failure, Problem, cause};
 use crate::executables::has_hash;
-use crate::job::Judged;
+use crate::job::{Job, Judged};
 
 pub(super) struct SeedRuns<'a> {
     pub(super) runner: &'a Runner,
@@ -72,15 +72,16 @@ impl<'a> SeedRuns<'a> {
         job.output.error_report = Some(report.clone().into());
         job.output.has_executables = self.flags.checkpoint.is_some();
         let (mut cost, mut files) = (Cost::default(), FileHashes::new());
-        let mut run = || {
-            let judged = runner.run_and_add(&job, &mut cost)?;
+        let mut run = |shares_start| {
+            let judged = runner.run_and_add(&Job { shares_start, ..job.clone() }, &mut cost)?;
             files = self.files(&judged);
             Ok(runner.require_start(&job.plan, judged)?.verdict)
         };
-        let verdict = run().and_then(|verdict| {
+        let verdict = run(job.plan.boot.is_some() || crash_point.is_some()).and_then(|verdict| {
+            // The second run also shows that a snapshot has changed nothing.
             let differs = verdict.verdict == Status::Pass
                 && is_repeated
-                && run()?.trace_hash != verdict.trace_hash;
+                && run(false)?.trace_hash != verdict.trace_hash;
             if differs {
                 Err(runner.divergence(&job.plan, &verdict, report.as_ref()))
             } else {

@@ -15,7 +15,13 @@ impl Runner {
             return Ok(judged);
         }
         let (seed, floor) = (plan.seed ^ 1, Floor::default());
-        let other = self.run(&self.job(Plan { seed, floor, faults: Vec::new(), ..plan.clone() }));
+        let other = self.run(&self.job(Plan {
+            seed,
+            floor,
+            boot: None,
+            faults: Vec::new(),
+            ..plan.clone()
+        }));
         let Some(other) = other.ok().filter(|other| other.has_failed_to_start) else {
             return Ok(judged);
         };

@@ -10,12 +10,14 @@ use mettle_probes::hook::{Kind, Site, sites};
 use mettle_reports::verdict::{DISK, Finding, LEADER_CHANGES, NOT_CHECKED, Status, Verdict};
 use mettle_scenarios::fault;
 use mettle_scenarios::kinds::ProcessState;
+use mettle_scenarios::plan::Focus;
 use mettle_sweep::driver::Objection;
 use mettle_sweep::known;
 use mettle_workloads::Tolerated;
 
 use super::runner::{Plans, Runner};
 use super::{Problem, Test};
+use crate::portfolio;
 use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
 use crate::verdict::{
     ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, PUBLISHED, REQUESTED, RESTARTS,
@@ -76,6 +78,8 @@ pub struct Summary {
     /// How the user gets the families of fault that were not drawn. `None` if the plan is not drawn from a list.
     draws_all: Option<&'static str>,
     holds: u64,
+    /// The number of runs of each kind, other than full ones.
+    focused: BTreeMap<Focus, u64>,
     /// How often the leader has changed, if a role of several nodes has had one.
     leader_changes: Option<u64>,
     /// How often each action, leader test and written fault has worked.
@@ -140,11 +144,29 @@ impl Summary {
         let others = [
             (self.leader_changes, "a failover, because the leader never changed"),
             (self.steady_calls, "errors and timeouts, because the cluster never became steady"),
+            (
+                (self.runs > 0).then(|| self.full_runs()),
+                "the first start, and errors and timeouts of a steady cluster, which only a full run checks, such as seed 0",
+            ),
         ];
         let others = others.into_iter().filter(|(count, _)| *count == Some(0));
         let idle = self.never_worked().map(|what| format!("{what}, which never worked"));
         let all = idle.chain(others.map(|(_, what)| what.to_owned())).collect::<Vec<_>>();
         (!all.is_empty()).then(|| all.join("; "))
+    }
+
+    fn full_runs(&self) -> u64 {
+        self.runs - self.focused.values().sum::<u64>()
+    }
+
+    /// Counts the runs of each kind, unless all were full ones.
+    fn portfolio(&self) -> Option<String> {
+        let focused =
+            self.focused.iter().map(|(focus, runs)| (*runs, portfolio::describe(*focus).0));
+        let kinds =
+            [(self.full_runs(), "full run")].into_iter().chain(focused).filter(|it| it.0 > 0);
+        let kinds: Vec<String> = kinds.map(|(runs, noun)| count(runs as usize, noun)).collect();
+        (!self.focused.is_empty()).then(|| kinds.join(", "))
     }
 
     fn never_worked(&self) -> impl Iterator<Item = &str> {
@@ -173,6 +195,11 @@ impl Summary {
         self.seconds += verdict.sim_seconds;
         self.operations += verdict.operations.ok;
         self.holds += seen(HOLDS);
+        for focus in [Focus::Short, Focus::LongFaults, Focus::HeldThreads] {
+            if seen(portfolio::describe(focus).0) > 0 {
+                *self.focused.entry(focus).or_default() += 1;
+            }
+        }
         promises::add(&mut self.allowed, &verdict.seen);
         self.syncs += seen(SYNCS);
         self.bytes_sent += seen(BYTES_SENT);
@@ -347,6 +374,7 @@ impl Summary {
                 "activity",
                 Some(format!("{}, {} KiB sent", counts.join(", "), self.bytes_sent.div_ceil(1024))),
             ),
+            ("portfolio", self.portfolio()),
             ("not tested", self.not_tested()),
             ("not drawn", self.not_drawn()),
             (

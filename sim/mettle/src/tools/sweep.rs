@@ -13,25 +13,28 @@ use mettle_sweep::{Outcome, RunRecord, command_line};
 
 use super::runner::{Plans, Runner};
 use super::seed_runs::SeedRuns;
-use super::{Problem, Summary, Test, groups, say};
+use super::{Problem, Summary, groups, say};
+use crate::portfolio::{self, Share};
 use crate::report::{tool, write_program};
 use crate::{holds, planner};
 
 /// Sums the runs that pass.
 pub(super) struct Reviewer<'a> {
-    test: Option<&'a Test>,
+    runner: Option<&'a Runner>,
     passed: Summary,
     /// The number of runs that passed before each failing seed.
     pub(super) passed_before: BTreeMap<u64, u64>,
 }
 
 impl<'a> Reviewer<'a> {
-    pub(super) fn new(test: Option<&'a Test>, passed: Summary) -> Reviewer<'a> {
-        Reviewer { test, passed, passed_before: BTreeMap::new() }
+    pub(super) fn new(runner: Option<&'a Runner>, passed: Summary) -> Reviewer<'a> {
+        Reviewer { runner, passed, passed_before: BTreeMap::new() }
     }
 
     fn objection(&self) -> Option<Objection> {
-        self.passed.objection(self.test).filter(|_| self.passed_before.is_empty())
+        self.passed
+            .objection(self.runner.map(|it| &it.test))
+            .filter(|_| self.passed_before.is_empty())
     }
 }
 
@@ -58,6 +61,7 @@ impl Review for Reviewer<'_> {
                 .rows()
                 .into_iter()
                 .chain(notes)
+                .chain(self.runner.and_then(|it| it.snapshots.row()))
                 .chain([hash])
                 .filter(|_| has_passed)
                 .collect(),
@@ -137,12 +141,20 @@ impl Runner {
         let driver = Driver {
             flags,
             inputs: vec![Input { name: self.name.clone(), weight: None }],
-            first_seed: if let Plans::Saved(plan) = &self.plans { Some(plan.seed) } else { None },
+            first_seed: match &self.plans {
+                Plans::Saved(plan) => Some(plan.seed),
+                // A fresh block begins with a full run.
+                Plans::Drawn(scenario) => {
+                    (flags.seeds.clone().filter(|_| !flags.fresh)).and_then(|seeds| {
+                        portfolio::first_full(seeds.all(), scenario, &self.test.system)
+                    })
+                }
+            },
             is_ordered: true,
             console,
             output: output(&flags.output, &self.directory),
         };
-        let mut reviewer = Reviewer::new(Some(&self.test), Summary::new(self)?);
+        let mut reviewer = Reviewer::new(Some(self), Summary::new(self)?);
         Ok((driver.run(runs, &mut reviewer).map_err(Problem::Error)?, reviewer))
     }
 
@@ -177,7 +189,8 @@ impl Runner {
             Plans::Saved(plan) => return Ok(reseeded(plan, seed)),
         };
         let system = &self.test.system;
-        let mut plan = planner::plan(scenario, seed, system);
+        let share = Share::of(seed, scenario, system, self.test.holds_threads);
+        let mut plan = planner::plan(scenario, seed, system, share);
         if let Some(generator) =
             system.client_programs().and_then(|clients| clients.generator.as_ref())
         {
@@ -188,7 +201,7 @@ impl Runner {
                 )
             })?;
         }
-        if self.test.holds_threads {
+        if self.test.holds_threads && share.may_hold_threads() {
             holds::enable(&mut plan);
         }
         Ok(plan)

@@ -112,6 +112,7 @@ impl<'a, T: Clone + Serialize + DeserializeOwned> Trials<'a, T> {
         if job.rules.settings.is_some() {
             job.rules.real_time_ns = Some(job.rules.real_time_limit_ns().min(left_ns.max(1)));
         }
+        job.shares_start = true;
         let judged = self.runner.run(&job);
         if judged.is_err() && self.limits.reached().is_some() {
             return Ok(None);

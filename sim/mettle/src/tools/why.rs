@@ -23,6 +23,8 @@ use crate::report::commands;
 
 /// The number of continuations from each point in time.
 const FUTURES: usize = 8;
+/// A continuation may show the failure later than the original, by up to this many deadlines of an operation.
+const LATE_DEADLINES: u64 = 2;
 /// The number of runs for which time is kept after the search: the original, and its control.
 const CLOSING_RUNS: u32 = 2;
 /// The file of a report that has the results of the continuations.
@@ -31,6 +33,8 @@ const JOURNAL: &str = "why.journal";
 struct Futures<'a> {
     runner: &'a Runner,
     bucket: Bucket,
+    /// When a continuation is cut short, from the start of its traffic (ns).
+    end_ns: Option<u64>,
     trials: Trials<'a, bool>,
 }
 
@@ -55,7 +59,8 @@ impl Continuations for Futures<'_> {
         ));
         // Returns `None` once the time is up.
         let work = |number| {
-            let job = Job { fork: Some(Fork { at_ns, number }), ..self.runner.job(plan.clone()) };
+            let (fork, end_ns) = (Some(Fork { at_ns, number }), self.end_ns);
+            let job = Job { fork, end_ns, ..self.runner.job(plan.clone()) };
             self.trials
                 .run(job, |judged| Ok(finding(&judged?.verdict.findings, &self.bucket).is_some()))
         };
@@ -85,7 +90,11 @@ impl Runner {
         let bucket = Bucket::of(found);
         let limit = limit.saturating_sub(CLOSING_RUNS * judged.real_time).max(limit / 2);
         let trials = Trials::open(self, &directory.join(JOURNAL), judged, &bucket, limit)?;
-        let mut futures = Futures { runner: self, bucket, trials };
+        // A failure that shows during the traffic needs neither the rest of that nor the recovery.
+        let shown_ns = found.at_ns.and_then(|at_ns| at_ns.checked_sub(judged.origin_ns));
+        let cut_ns = shown_ns.map(|ns| ns + LATE_DEADLINES * plan.traffic.deadline_ns);
+        let cut_ns = cut_ns.filter(|_| shown_ns < Some(plan.duration_ns));
+        let mut futures = Futures { runner: self, bucket, end_ns: cut_ns, trials };
         let cause = analyze(plan, &judged.strikes, end_ns, &mut futures)?;
         // Nothing happens at time zero.
         let certain_ns = cause.certain_ns.filter(|at_ns| *at_ns > 0);

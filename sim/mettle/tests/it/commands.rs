@@ -37,7 +37,7 @@ fn the_commands_start_the_test_that_a_report_names() {
     )
     .report;
     run("replay", &report, 1, "the same as recorded");
-    run("replay --before-violation", &report, 1, "returns Entries([");
+    run("replay --before-violation", &report, 1, "power_loss ends");
     run("why", &report, 1, "power_loss of m1                 cause: removing it lets the run pass");
     run("shrink", &report, 1, "to 1 fault, 1 operation, 1 node");
     run("replay", &report.join("smallest"), 1, "the same as recorded");

@@ -35,6 +35,7 @@ use mettle_scenarios::settings::Floor;
 
 pub use directed::{can_run, directed_tests, meets, unmet_need};
 pub use quiet::heal_by;
+pub use short::compress_faults;
 
 /// Number of fault ids reserved for the repetitions of one rule.
 const IDS_PER_RULE: u32 = 1000;
@@ -139,6 +140,8 @@ fn uncompressed(
         scenario: scenario.name.clone(),
         title: scenario.title.clone(),
         seed,
+        boot: None,
+        focus: None,
         members,
         unrestricted: scenario.unrestricted,
         duration_ns,

@@ -35,12 +35,17 @@ fn shorter(time: u64, least: u64) -> u64 {
     (time / FACTOR).max(least).min(time)
 }
 
-pub(super) fn compress(plan: &mut Plan) {
-    plan.duration_ns /= FACTOR;
+/// Divides the plan's duration, and all times of its faults, by `factor`.
+pub fn compress_faults(plan: &mut Plan, factor: u64) {
+    plan.duration_ns /= factor;
     let mut faults = serde_json::to_value(&plan.faults).expect("faults serialize");
-    divide_times(&mut faults);
+    divide_times(&mut faults, factor);
     plan.faults = serde_json::from_value(faults).expect("only times have changed");
     plan.faults.sort_by_key(|fault| (fault.at_ns, fault.id));
+}
+
+pub(super) fn compress(plan: &mut Plan) {
+    compress_faults(plan, FACTOR);
     let cluster = &mut plan.cluster;
     cluster.election_ms = election_ms(cluster, &plan.network);
     cluster.heartbeat_ms =
@@ -74,14 +79,14 @@ pub(super) fn compress(plan: &mut Plan) {
     }
 }
 
-fn divide_times(value: &mut Value) {
+fn divide_times(value: &mut Value, factor: u64) {
     match value {
-        Value::Array(all) => all.iter_mut().for_each(divide_times),
+        Value::Array(all) => all.iter_mut().for_each(|value| divide_times(value, factor)),
         Value::Object(fields) => {
             for (key, value) in fields {
                 match value.as_u64().filter(|_| key.ends_with("_ns")) {
-                    Some(ns) => *value = ns.div_ceil(FACTOR).into(),
-                    None => divide_times(value),
+                    Some(ns) => *value = ns.div_ceil(factor).into(),
+                    None => divide_times(value, factor),
                 }
             }
         }

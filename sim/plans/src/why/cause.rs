@@ -75,6 +75,14 @@ impl Cause {
                     time(*certain_ns),
                 )
             }
+            (Some(certain_ns), Some(Before { at_ns, .. }))
+                if shown_ns.is_some_and(|shown_ns| shown_ns <= *certain_ns) =>
+            {
+                format!(
+                    "found no useful moment: it could still be avoided {} before it was detected",
+                    duration(certain_ns - at_ns)
+                )
+            }
             (Some(certain_ns), Some(Before { at_ns, failing })) => {
                 let early = shown_ns.map_or_else(String::new, |shown_ns| {
                     format!(
@@ -102,7 +110,7 @@ impl Cause {
                 let failing =
                     failing.map_or_else(|| "not all".to_owned(), |failing| failing.to_string());
                 format!(
-                    "not inevitable before it was detected: even then {failing} of {continuations} failed the same way"
+                    "found no useful moment: even at its detection, {failing} of {continuations} failed the same way"
                 )
             }
             (None, None) => {
@@ -152,8 +160,10 @@ mod tests {
         assert!(wide.starts_with("became inevitable between 0.900000 s and 5.000000 s"), "{wide}");
         assert!(
             describe(None, Some(5000))
-                .starts_with("not inevitable before it was detected: even then 2 of 8")
+                .starts_with("found no useful moment: even at its detection, 2 of 8")
         );
+        let late = "found no useful moment: it could still be avoided 1 ms before it was detected";
+        assert_eq!(describe(Some(9000), Some(8999)), late);
         assert!(describe(None, None).starts_with("timed out before finding"));
     }
 }

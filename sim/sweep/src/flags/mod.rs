@@ -3,17 +3,19 @@
 #![allow(missing_docs, reason = "a comment on a flattened field would become help text")]
 #![allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 
+mod moment;
 mod sweep;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
-use clap::{ArgGroup, Args};
 use mettle_scenarios::time::parse_moment_ns;
 use mettle_world::disk::Profile;
 use mettle_world::member::Member;
 use mettle_world::trace::{Topic, Window};
+pub use moment::{Located, Moment};
 pub use sweep::{MergeFlags, OutputFlags, SweepFlags};
 
 use crate::console::{self, Console};
@@ -201,24 +203,12 @@ impl ListFlags {
     }
 }
 
-/// A moment in a run.
-#[derive(Args, Debug, Default)]
-#[command(group = ArgGroup::new("moment").args(["at", "before_violation"]))]
-pub struct Moment {
-    /// At this simulated time, such as 12.345s
-    #[arg(long, value_name = "TIME", value_parser = parse_moment_ns)]
-    pub at: Option<u64>,
-    /// Just before the violation
-    #[arg(long)]
-    pub before_violation: bool,
-}
-
 /// The process to look inside.
 #[derive(Args, Debug)]
 #[command(next_help_heading = "Look inside a process, with --at or --before-violation")]
 pub struct DebugFlags {
-    /// Instead of stopping, let gdb attach to this node, or to a process such as m2:postgres
-    #[arg(long, value_name = "NODE", requires = "moment", conflicts_with = "json")]
+    /// Instead of stopping, let gdb attach to this node, or to a process such as m2:postgres [default: the operation's node]
+    #[arg(long, value_name = "NODE", num_args = 0..=1, default_missing_value = "", requires = "moment", conflicts_with = "json")]
     pub gdb: Option<String>,
     /// Serve gdb on the standard streams, for `target remote | COMMAND`
     #[arg(long, requires = "gdb", conflicts_with = "ListFlags")]
@@ -226,6 +216,22 @@ pub struct DebugFlags {
     /// Also write a core file of this node or process into the report
     #[arg(long, value_name = "NODE", requires = "moment", conflicts_with = "gdb")]
     pub core: Option<String>,
+    /// Run this shell command on the node of --node or of the operation, and print its output
+    #[arg(long, value_name = "COMMAND", requires = "moment", conflicts_with_all = ["gdb", "core", "json"])]
+    pub exec: Option<String>,
+}
+
+impl DebugFlags {
+    /// Returns the target of `--gdb`. Without a value, that is the node that has served the operation of `--at`.
+    pub fn gdb_target(&self, located: Option<&Located>) -> Result<Option<String>, String> {
+        match self.gdb.as_deref() {
+            Some("") => located
+                .and_then(|it| it.node.clone())
+                .map(Some)
+                .ok_or_else(|| "name a node after `--gdb`, such as m2".to_owned()),
+            target => Ok(target.map(str::to_owned)),
+        }
+    }
 }
 
 /// Parses a seed.

@@ -73,8 +73,11 @@ impl Volume {
             return refuse(caller, libc::ENOENT);
         }
         let result = self.permit(caller, directory, Operation::Open).map(|()| {
-            let key =
-                self.streams.open("directory order", u64::from(self.member), 0).below(u64::MAX);
+            let key = self
+                .streams
+                .of_boot()
+                .open("directory order", u64::from(self.member), 0)
+                .below(u64::MAX);
             let hasher = SipHasher13::new_with_keys(key, 0);
             let dots =
                 [(1, ".", directory), (2, "..", self.parent(directory).unwrap_or(directory))];

@@ -5,6 +5,7 @@
 //! | `watcher` | waits for the time of a gdb session, and for crashes |
 //! | `gdb` | serves gdb's remote protocol |
 //! | `stacks`, `unwind`, `object_file` | walk the stacks of threads, and name their frames |
+//! | `travel` | goes back in time, by replaying the run |
 //! | `libraries` | finds the real files of a program and its shared libraries |
 //! | `core_file` | writes a core file |
 
@@ -13,6 +14,7 @@ mod gdb;
 mod libraries;
 mod object_file;
 mod stacks;
+mod travel;
 mod unwind;
 mod watcher;
 

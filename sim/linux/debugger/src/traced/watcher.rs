@@ -12,11 +12,13 @@ use mettle_ptrace::{Debugger, Snapshot, ThreadId, Trap, Traps};
 use mettle_world::host::Host;
 
 use super::core_file::Core;
-use super::gdb::Session;
+use super::gdb::{self, Session};
 use super::object_file::ObjectFiles;
 use super::stacks::{self, Symbols};
+use super::travel::{Position, Progress, Subject, TURN, Travel};
 use super::unwind::Place;
 use super::{list_targets, select, shell_word};
+use crate::socket::TRAVEL_NOTE;
 use crate::{Output, Request, Target};
 
 /// The signals by which a process crashes.
@@ -31,6 +33,8 @@ static LATEST_CRASHES: Mutex<BTreeMap<Host, io::Result<Crash>>> = Mutex::new(BTr
 enum Gdb {
     Unwanted,
     Awaited(Awaited),
+    /// A replay that looks for the position that gdb goes back to.
+    Travelling(Box<Traveller>),
     /// To a process, by its id in the kernel.
     Attached(Host, usize, Box<Session>),
     Over(Result<(), String>),
@@ -44,6 +48,16 @@ struct Awaited {
     announce: fn(&str),
     /// The processes that the node had, when none was the target.
     others: Option<String>,
+    /// The turn after each process's latest `exec`.
+    first_turns: BTreeMap<usize, u64>,
+}
+
+struct Traveller {
+    travel: Travel,
+    awaited: Awaited,
+    /// The process as it was at the start of the turn, with the time (ns), and its traps.
+    seen: Option<(ProcessView, u64)>,
+    traps: Option<Traps>,
 }
 
 struct Crash {
@@ -59,8 +73,22 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// Makes the run wait for gdb, once the target exists at or after `at_ns`. `announce` tells the user how to connect.
 pub fn serve_gdb(at_ns: u64, Request { target, output }: Request, announce: fn(&str)) {
     if let Output::Gdb { socket, is_relayed } = output {
-        *lock(&GDB) =
-            Gdb::Awaited(Awaited { at_ns, target, socket, is_relayed, announce, others: None });
+        let travel = Travel::take(&socket.with_file_name(TRAVEL_NOTE));
+        let awaited = Awaited {
+            at_ns,
+            target,
+            socket,
+            is_relayed,
+            announce,
+            others: None,
+            first_turns: BTreeMap::new(),
+        };
+        *lock(&GDB) = match travel {
+            Some(travel) => {
+                Gdb::Travelling(Box::new(Traveller { travel, awaited, seen: None, traps: None }))
+            }
+            None => Gdb::Awaited(awaited),
+        };
         mettle_exec::watch(&Follower);
     }
 }
@@ -76,6 +104,7 @@ pub fn gdb_result() -> Result<(), String> {
         Gdb::Awaited(Awaited { at_ns, target, .. }) => {
             Err(format!("{} runs no traced program from {} on", target.host(), time(at_ns)))
         }
+        Gdb::Travelling(mut traveller) => Err(traveller.end()),
         Gdb::Attached(_, _, mut session) => {
             session.report_end(Ending::Killed);
             Ok(())
@@ -148,8 +177,12 @@ fn keep_crash(host: &Process, process: usize, status: ExitStatus) {
 }
 
 impl Awaited {
+    fn place(&self, subject: Subject) -> gdb::Place {
+        gdb::Place { subject, socket: self.socket.clone(), announce: self.announce }
+    }
+
     /// Waits for gdb and lets it look, if this is the time and the target exists.
-    fn attach(&mut self, host: &Process) -> io::Result<Option<Gdb>> {
+    fn attach(&mut self, host: &Process) -> gdb::Result<Option<Gdb>> {
         if host.host() != self.target.host() || host.now_ns() < self.at_ns {
             return Ok(None);
         }
@@ -158,7 +191,7 @@ impl Awaited {
             return Ok(None);
         };
         let snapshot = host.snapshot(view.id)?;
-        let listener = std::os::unix::net::UnixListener::bind(&self.socket)?;
+
         let now_ns = host.now_ns();
         let name = format!("{}:{} ({})", host.host(), view.pid, view.name);
         (self.announce)(&format!("{name} is stopped at {}", time(now_ns)));
@@ -169,12 +202,95 @@ impl Awaited {
             let connect = shell_word(&format!("target remote {}", self.socket.display()));
             (self.announce)(&format!("attach with: gdb -ex {connect}"));
         }
-        let (stream, _) = listener.accept()?;
-        std::fs::remove_file(&self.socket)?;
         let process = view.id;
-        let (session, traps) = Session::begin(stream, view, snapshot, now_ns, self.announce)?;
+        let first_turn = self.first_turns.get(&process).copied().unwrap_or(0);
+        let (session, traps) =
+            Session::begin(self.place(Subject { process, first_turn }), view, snapshot, now_ns)?;
         host.attach(process, Box::new(Follower), traps)?;
         Ok(Some(Gdb::Attached(host.host(), process, Box::new(session))))
+    }
+}
+
+impl Traveller {
+    /// Sets the traps for a turn, or lets gdb look at the start of the process.
+    fn before_run(&mut self, host: &Process) -> gdb::Result<Option<Gdb>> {
+        let Subject { process, first_turn } = self.travel.subject;
+        if host.host() != self.awaited.target.host() || TURN.load(Relaxed) < first_turn {
+            return Ok(None);
+        }
+        let Some(view) = view_of(host, process) else { return Ok(None) };
+        let (progress, traps) = (self.travel.begin_turn(), self.travel.traps(&view));
+        self.seen = Some((view, host.now_ns()));
+        match progress {
+            Progress::Rewind => self.rewind(),
+            Progress::Arrived(_) => {
+                let mut session = self.resume(host.snapshot(process)?)?;
+                host.attach(process, Box::new(Follower), session.report_beginning())?;
+                return Ok(Some(self.attached(session)));
+            }
+            Progress::Continue if self.traps.as_ref() == Some(&traps) => {}
+            Progress::Continue => {
+                host.attach(process, Box::new(Follower), self.traps.insert(traps).clone())?;
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the next traps, and the session if gdb has taken over.
+    fn stop(
+        &mut self,
+        snapshot: Snapshot,
+        thread: ThreadId,
+        trap: Trap,
+    ) -> gdb::Result<(Traps, Option<Gdb>)> {
+        let own = self.seen.iter().flat_map(|(view, _)| &view.threads).find(|it| it.id == thread);
+        let progress =
+            own.map(|own| self.travel.stop(Position::of(&snapshot, thread), own.tid, trap));
+        match progress {
+            Some(Progress::Rewind) => self.rewind(),
+            Some(Progress::Arrived(Some(trap))) => {
+                let mut session = self.resume(snapshot.clone())?;
+                Ok((session.report_trap(snapshot, thread, trap), Some(self.attached(session))))
+            }
+            _ => Ok((self.traps.clone().unwrap_or_default(), None)),
+        }
+    }
+
+    fn resume(&mut self, snapshot: Snapshot) -> gdb::Result<Session> {
+        let (view, now_ns) = self.seen.take().ok_or("the process has not run")?;
+        Session::resume(
+            self.awaited.place(self.travel.subject),
+            view,
+            snapshot,
+            now_ns,
+            self.travel.traps_of_gdb(),
+        )
+    }
+
+    fn attached(&self, session: Session) -> Gdb {
+        Gdb::Attached(self.awaited.target.host(), self.travel.subject.process, Box::new(session))
+    }
+
+    fn rewind(&self) -> ! {
+        self.travel.rewind(&self.awaited.socket.with_file_name(TRAVEL_NOTE))
+    }
+
+    /// Is called when the process ends. Returns only if the replay has missed the position at which it was to stop.
+    fn end(&mut self) -> String {
+        if let Progress::Rewind = self.travel.conclude() {
+            self.rewind();
+        }
+        "gdb cannot go back there, because the replay has not repeated itself".to_owned()
+    }
+}
+
+impl Gdb {
+    fn advance(&mut self, next: gdb::Result<Option<Gdb>>) {
+        match next {
+            Ok(None) => {}
+            Ok(Some(next)) => *self = next,
+            Err(error) => *self = Gdb::Over(Err(format!("cannot serve gdb: {error}"))),
+        }
     }
 }
 
@@ -182,13 +298,17 @@ struct Follower;
 
 impl Watcher for Follower {
     fn before_run(&self, host: &Process) {
+        TURN.fetch_add(1, Relaxed);
         let gdb = &mut *lock(&GDB);
         match gdb {
-            Gdb::Awaited(awaited) => match awaited.attach(host) {
-                Ok(None) => {}
-                Ok(Some(attached)) => *gdb = attached,
-                Err(error) => *gdb = Gdb::Over(Err(format!("cannot serve gdb: {error}"))),
-            },
+            Gdb::Awaited(awaited) => {
+                let next = awaited.attach(host);
+                gdb.advance(next);
+            }
+            Gdb::Travelling(traveller) => {
+                let next = traveller.before_run(host);
+                gdb.advance(next);
+            }
             Gdb::Attached(own, process, session) if *own == host.host() => {
                 if let Some(view) = view_of(host, *process) {
                     session.update(view, host.now_ns());
@@ -203,6 +323,17 @@ impl Watcher for Follower {
             keep_crash(host, process, status);
         }
         let gdb = &mut *lock(&GDB);
+        match gdb {
+            Gdb::Awaited(awaited) if ending == Ending::Replaced => {
+                awaited.first_turns.insert(process, TURN.load(Relaxed) + 1);
+            }
+            Gdb::Travelling(traveller)
+                if traveller.travel.subject.process == process && traveller.seen.is_some() =>
+            {
+                *gdb = Gdb::Over(Err(traveller.end()));
+            }
+            _ => {}
+        }
         if let Gdb::Attached(_, own, session) = gdb
             && *own == process
         {
@@ -227,8 +358,18 @@ impl Debugger for Follower {
     }
 
     fn stop(&mut self, snapshot: Snapshot, thread: ThreadId, trap: Trap) -> Traps {
-        match &mut *lock(&GDB) {
+        let gdb = &mut *lock(&GDB);
+        match gdb {
             Gdb::Attached(_, _, session) => session.report_trap(snapshot, thread, trap),
+            Gdb::Travelling(traveller) => {
+                let mut traps = Traps::default();
+                let next = traveller.stop(snapshot, thread, trap).map(|(own, next)| {
+                    traps = own;
+                    next
+                });
+                gdb.advance(next);
+                traps
+            }
             _ => Traps::default(),
         }
     }

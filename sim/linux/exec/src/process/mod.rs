@@ -150,6 +150,9 @@ impl Process {
         let mut program = command.program;
         let path = program.path.to_string_lossy().into_owned();
         let (id, main) = self.kernel.lock().add_visitor(self.id, program.user);
+        if command.reads_requests {
+            self.kernel.lock().expect_requests(id);
+        }
         let traced = self.traced().clone();
         let loader = Loader(&traced.view);
         let mut sys = self.kernel.enter(main, &loader);

@@ -38,6 +38,7 @@ use mettle_world::net::NetHandle;
 use crate::config::Config;
 use crate::outcome::Escape;
 use crate::raw::{self, Handlers, PanicHandlers};
+use crate::supervisor::Message;
 pub(crate) use scheduler::now_ns;
 
 /// The thread that runs the harness's tasks.
@@ -45,7 +46,7 @@ const HARNESS: ThreadId = 0;
 
 static KERNEL: OnceLock<Arc<KernelLock>> = OnceLock::new();
 /// Receives the result of the run. The first one counts.
-static END: OnceLock<mpsc::Sender<Result<(), Escape>>> = OnceLock::new();
+static END: OnceLock<mpsc::Sender<Message>> = OnceLock::new();
 
 /// The real paths that every process may read.
 static READABLE: OnceLock<Vec<PathBuf>> = OnceLock::new();
@@ -67,7 +68,7 @@ pub(crate) const HANDLERS: Handlers = Handlers {
 };
 
 /// Creates the kernel, and returns the receiver of the run's result. Returns `None` if the process already has one.
-pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Result<(), Escape>>> {
+pub(crate) fn create(config: Config) -> Option<mpsc::Receiver<Message>> {
     let Config { streams, net, disk, trace, readable } = config;
     let (end, ended) = mpsc::channel();
     END.set(end).ok()?;
@@ -99,11 +100,13 @@ pub(crate) fn locked<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// Ends the run. The calling thread keeps the right to run, so no other simulated thread runs again.
 pub(crate) fn end(result: Result<(), Escape>) -> ! {
-    raw::forwarding(|| {
-        // The receiver is gone only if the run has already ended.
-        let _ = END.get().expect("a world exists").send(result);
-    });
+    raw::forwarding(|| tell_supervisor(Message::Ended(result)));
     raw::die()
+}
+
+pub(crate) fn tell_supervisor(message: Message) {
+    // The receiver is gone only if the run has already ended.
+    let _ = END.get().expect("a world exists").send(message);
 }
 
 fn end_with_escape(sys: &mut Sys, reason: String) -> ! {

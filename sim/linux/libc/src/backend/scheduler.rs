@@ -2,6 +2,7 @@
 //!
 //! The harness goes first whenever it has work, so that a fault can start at the very call that triggers it.
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use mettle_kernel::holds::{Attempt, Place, Site};
@@ -9,18 +10,38 @@ use mettle_kernel::process::ThreadId;
 use mettle_kernel::scheduler::{CALL_NS, Deadline, Wait};
 use mettle_kernel::{Kernel, Sys, unsupported};
 
-use super::{HARNESS, inspect, panic, signal, threads, traced};
+use super::{HARNESS, inspect, locked, panic, signal, threads, traced};
 use crate::raw;
 
 static NOW_NS: AtomicU64 = AtomicU64::new(0);
 static HARNESS_HAS_WORK: AtomicBool = AtomicBool::new(false);
 
+/// The time before which [`HOOK`] is called (ns).
+static HOOK_NS: AtomicU64 = AtomicU64::new(u64::MAX);
+static HOOK: Mutex<fn()> = Mutex::new(|| {});
+
+/// Has `hook` called once, just before the simulated time reaches `at_ns`, or now if it has. That adds no event.
+///
+/// It replaces an earlier hook. It may take a snapshot and set another hook, but must not call the world.
+pub fn before_time(at_ns: u64, hook: fn()) {
+    if at_ns <= now_ns() {
+        return hook();
+    }
+    *locked(&HOOK) = hook;
+    HOOK_NS.store(at_ns, Ordering::Relaxed);
+}
+
 /// Returns the simulated time (ns).
-pub(crate) fn now_ns() -> u64 {
+pub fn now_ns() -> u64 {
     NOW_NS.load(Ordering::Relaxed)
 }
 
 fn advance_to(kernel: &Kernel, at_ns: u64) {
+    while HOOK_NS.load(Ordering::Relaxed) <= at_ns.min(u64::MAX - 1) {
+        HOOK_NS.store(u64::MAX, Ordering::Relaxed);
+        let hook = *locked(&HOOK);
+        hook();
+    }
     NOW_NS.store(at_ns, Ordering::Relaxed);
     kernel.read_time();
 }

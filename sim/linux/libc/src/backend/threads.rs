@@ -40,6 +40,15 @@ pub(super) fn baton(id: ThreadId) -> &'static Baton {
     locked(&THREADS)[&id].baton
 }
 
+#[cfg(target_arch = "x86_64")]
+pub(super) fn batons_except(id: ThreadId) -> Vec<&'static Baton> {
+    locked(&THREADS)
+        .iter()
+        .filter(|(other, _)| **other != id)
+        .map(|(_, thread)| thread.baton)
+        .collect()
+}
+
 pub(super) fn has_started(id: ThreadId) -> bool {
     locked(&THREADS).get(&id).is_some_and(|thread| thread.has_started)
 }

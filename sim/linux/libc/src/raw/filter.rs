@@ -71,15 +71,24 @@ fn program() -> Vec<sock_filter> {
     program
 }
 
-/// Installs the filter on the calling thread. Threads that it creates inherit the filter.
-pub(super) fn install() -> io::Result<()> {
-    let mut instructions = program();
-    let program =
-        libc::sock_fprog { len: instructions.len() as u16, filter: instructions.as_mut_ptr() };
-    // SAFETY: the program outlives the call, in which the kernel copies it.
-    let is_installed = unsafe {
-        libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0
-            && libc::prctl(libc::PR_SET_SECCOMP, libc::SECCOMP_MODE_FILTER, &raw const program) == 0
-    };
-    if is_installed { Ok(()) } else { Err(io::Error::last_os_error()) }
+/// The filter's instructions.
+pub(super) struct Program(Vec<sock_filter>);
+
+impl Program {
+    pub(super) fn new() -> Program {
+        Program(program())
+    }
+
+    /// Installs the filter on the calling thread. Threads that it creates inherit the filter.
+    pub(super) fn install(&self) -> io::Result<()> {
+        let program =
+            libc::sock_fprog { len: self.0.len() as u16, filter: self.0.as_ptr().cast_mut() };
+        // SAFETY: the program outlives the call, in which the kernel copies it.
+        let is_installed = unsafe {
+            libc::prctl(libc::PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0
+                && libc::prctl(libc::PR_SET_SECCOMP, libc::SECCOMP_MODE_FILTER, &raw const program)
+                    == 0
+        };
+        if is_installed { Ok(()) } else { Err(io::Error::last_os_error()) }
+    }
 }

@@ -1,9 +1,11 @@
 //! The one `syscall` instruction that the filter always passes, and the real calls that the simulator makes.
 
 use std::ffi::c_long;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::Ordering;
 
 use super::Call;
+#[cfg(target_arch = "x86_64")]
+use super::park::Parking;
 
 #[cfg(target_arch = "x86_64")]
 std::arch::global_asm!(
@@ -57,14 +59,32 @@ pub(crate) fn forward(call: Call) -> isize {
 
 /// The right of one thread to run.
 #[derive(Debug)]
-pub(crate) struct Baton(AtomicU32);
+pub(crate) struct Baton(Parking);
+
+/// Where no simulation is copied, a thread only has to wait.
+#[cfg(not(target_arch = "x86_64"))]
+#[derive(Debug)]
+struct Parking {
+    order: std::sync::atomic::AtomicU32,
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+impl Parking {
+    const fn new() -> Parking {
+        Parking { order: std::sync::atomic::AtomicU32::new(0) }
+    }
+
+    fn park(&self) {
+        futex(self, libc::FUTEX_WAIT, 0);
+    }
+}
 
 const RUN: u32 = 1;
 const DIE: u32 = 2;
 
 impl Baton {
     pub(crate) const fn new() -> Baton {
-        Baton(AtomicU32::new(0))
+        Baton(Parking::new())
     }
 
     /// Lets the thread run.
@@ -78,28 +98,39 @@ impl Baton {
     }
 
     fn set(&self, order: u32) {
-        self.0.store(order, Ordering::Release);
-        self.futex(libc::FUTEX_WAKE, 1);
+        self.0.order.store(order, Ordering::Release);
+        futex(&self.0, libc::FUTEX_WAKE, 1);
     }
 
     /// Blocks until [`Baton::pass`]. After [`Baton::kill`], it does not return.
     pub(crate) fn wait(&self) {
         loop {
-            match self.0.swap(0, Ordering::Acquire) {
+            match self.0.order.swap(0, Ordering::Acquire) {
                 RUN => return,
                 DIE => die(),
-                _ => self.futex(libc::FUTEX_WAIT, 0),
+                _ => self.0.park(),
             }
         }
     }
 
-    fn futex(&self, operation: i32, value: usize) {
-        let operation = (operation | libc::FUTEX_PRIVATE_FLAG) as usize;
-        // SAFETY: the address is that of a live atomic, and there is no timeout.
-        unsafe {
-            mettle_gate(libc::SYS_futex, &[self.0.as_ptr() as usize, operation, value, 0, 0, 0])
-        };
+    /// Returns whether a thread waits for it, and will until it is passed.
+    #[cfg(target_arch = "x86_64")]
+    pub(crate) fn is_parked(&self) -> bool {
+        self.0.is_parked()
     }
+
+    /// In a fork of the process, starts a thread in place of the one that was waiting.
+    #[cfg(target_arch = "x86_64")]
+    pub(crate) fn revive(&'static self, is_simulated: bool) -> std::io::Result<()> {
+        self.0.revive(is_simulated)
+    }
+}
+
+fn futex(parking: &Parking, operation: i32, value: usize) {
+    let (address, operation) =
+        (parking.order.as_ptr() as usize, operation | libc::FUTEX_PRIVATE_FLAG);
+    // SAFETY: the address is that of a live atomic, and there is no timeout.
+    unsafe { mettle_gate(libc::SYS_futex, &[address, operation as usize, value, 0, 0, 0]) };
 }
 
 /// Ends the calling thread at once, without unwinding or destructors.

@@ -15,6 +15,8 @@ mod filter;
 mod gate;
 mod image;
 pub(crate) mod message;
+#[cfg(target_arch = "x86_64")]
+mod park;
 mod signal;
 mod stack;
 mod symbols;
@@ -32,6 +34,8 @@ pub(crate) use gate::{
 pub use gate::{exit_now, fix_addresses};
 pub(crate) use image::Changes;
 use mettle_kernel::{Arg, Call};
+#[cfg(target_arch = "x86_64")]
+pub(crate) use park::{check_revival, fork};
 pub(crate) use signal::{real_handler, run_handler};
 pub(crate) use unwind::is_called_from;
 #[cfg(target_arch = "x86_64")]
@@ -104,12 +108,18 @@ pub(crate) fn enter(handlers: Handlers) -> std::io::Result<()> {
     fault::install()?;
     set_running();
     THREAD.set(Some(0));
-    filter::install().inspect_err(|_| THREAD.set(None))
+    filter::Program::new().install().inspect_err(|_| THREAD.set(None))
 }
 
 /// Returns the id of the calling thread, if it is simulated and not forwarding.
 pub(crate) fn simulated() -> Option<usize> {
     THREAD.get().filter(|_| !IS_FORWARDING.get())
+}
+
+/// Returns the id of the calling thread, if it belongs to the world.
+#[cfg(target_arch = "x86_64")]
+pub(crate) fn thread_id() -> Option<usize> {
+    THREAD.get()
 }
 
 /// Returns whether the calling thread belongs to the world, in either mode.

@@ -30,6 +30,7 @@ use crate::{raw, spin, tuning};
 pub use approach::Goal;
 use cpu::{Cpu, Instruction};
 pub use signal::{Handler, SignalInfo};
+pub(crate) use start::start_timer;
 pub use start::{Support, probe};
 
 /// The interval of a guest's CPU timer. Linux rounds it up to its own tick.

@@ -162,7 +162,7 @@ fn configure(tracee: &mut Tracee, program: &Program) -> Result<Support> {
 }
 
 /// With the timer in the guest, the supervisor needs no thread, signal or clock to interrupt it.
-pub(super) fn start_timer(tracee: &mut Tracee) -> Result<()> {
+pub(crate) fn start_timer(tracee: &mut Tracee) -> Result<()> {
     let tick_us = TICK.as_micros() as u64;
     tracee.write_words(vdso::SCRATCH, [0, tick_us, 0, tick_us])?;
     let args = [libc::ITIMER_PROF as u64, vdso::SCRATCH];

@@ -1,6 +1,7 @@
 //! The real system calls that have no suitable safe wrapper. All of the crate's `unsafe` code is in this module.
 #![allow(unsafe_code, reason = "this module exists to contain it")]
 
+pub(crate) mod copy;
 pub(crate) mod traps;
 pub(crate) mod vdso;
 pub mod voidstar;

@@ -44,7 +44,7 @@ impl Watchpoint {
 }
 
 /// Where the debugger wants to stop.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Traps {
     pub breakpoints: BTreeSet<u64>,
     /// At most [`WATCHPOINTS_MAX`].

@@ -1,8 +1,10 @@
 //! The real process beneath a guest: runs it, accesses its memory, and makes it execute real system calls.
 
 mod debug;
+pub(crate) mod live;
 
 use std::io::{self, IoSlice};
+use std::mem::ManuallyDrop;
 use std::ops::Range;
 use std::process::Child;
 
@@ -16,6 +18,7 @@ use crate::error::{BadAddress, Error, Result};
 use crate::raw::{self, vdso};
 use crate::snapshot::{self, Mapping};
 pub use debug::{Debugger, Trap, Traps, WATCHPOINTS_MAX, Watchpoint};
+pub(crate) use live::Slot;
 
 pub(crate) const INT3: u8 = 0xcc;
 
@@ -24,6 +27,8 @@ const RESUME_FLAG: u64 = 1 << 16;
 const CALL_SIGNAL: i32 = libc::SIGTRAP | 0x80;
 /// With one of these results, Linux would restart a call at a tick.
 const RESTART_CODES: Range<i64> = -516..-511;
+
+const OPTIONS: Options = Options::PTRACE_O_EXITKILL.union(Options::PTRACE_O_TRACESYSGOOD);
 
 /// A ptrace request that resumes a process.
 type Resume = fn(Pid, Option<Signal>) -> nix::Result<()>;
@@ -52,17 +57,20 @@ impl Event {
 
 /// A child that is stopped, except within a method. Dropping it kills and reaps it.
 pub(crate) struct Tracee {
-    pid: Pid,
-    /// If so, the id may belong to another process by now.
-    is_reaped: bool,
-    /// The real thread's registers, if it has not moved since [`Tracee::run`].
-    known: Option<Registers>,
+    slot: Slot,
+    /// The real thread and its registers, if it has not moved since [`Tracee::run`].
+    known: Option<(Pid, Registers)>,
     pub(crate) attachment: Option<Box<debug::Attachment>>,
 }
 
 impl Tracee {
     fn new(pid: Pid) -> Tracee {
-        Tracee { pid, is_reaped: false, known: None, attachment: None }
+        Tracee { slot: Slot::new(pid), known: None, attachment: None }
+    }
+
+    /// Returns a second handle for a tracee, which does not end it. The first must not resume the same process again.
+    pub(crate) fn borrowed(slot: &Slot) -> ManuallyDrop<Tracee> {
+        ManuallyDrop::new(Tracee { slot: slot.clone(), known: None, attachment: None })
     }
 
     /// Returns `None` if Linux failed while it loaded the program.
@@ -71,11 +79,37 @@ impl Tracee {
         if tracee.wait().ok() != Some(libc::SIGTRAP) {
             return Ok(None);
         }
-        ptrace::setoptions(
-            tracee.pid,
-            Options::PTRACE_O_EXITKILL | Options::PTRACE_O_TRACESYSGOOD,
-        )?;
+        ptrace::setoptions(tracee.pid()?, OPTIONS)?;
         Ok(Some(tracee))
+    }
+
+    /// Stops tracing the process, which then sleeps until another process [takes it over](Tracee::take_over).
+    pub(crate) fn release(self) -> Result<Pid> {
+        let pid = self.pid()?;
+        self.load(&Registers {
+            rip: vdso::STUB,
+            rax: libc::SYS_pause as u64,
+            ..self.registers()?
+        })?;
+        ptrace::detach(pid, None)?;
+        self.slot.clear();
+        Ok(pid)
+    }
+
+    pub(crate) fn take_over(&mut self) -> Result<()> {
+        ptrace::attach(self.pid()?)?;
+        self.wait()?;
+        Ok(ptrace::setoptions(self.pid()?, OPTIONS)?)
+    }
+
+    /// Kills and reaps the process.
+    pub(crate) fn end(&mut self) {
+        if let Ok(pid) = self.pid()
+            && kill(pid, Signal::SIGKILL).is_ok()
+        {
+            live::add_cost(raw::copy::await_end(pid));
+        }
+        self.slot.clear();
     }
 
     /// Copies the process. The copy is stopped, and is the supervisor's own child.
@@ -88,15 +122,15 @@ impl Tracee {
     }
 
     pub(crate) fn id(&self) -> u32 {
-        self.pid.as_raw() as u32
+        self.pid().map_or(0, |pid| pid.as_raw() as u32)
     }
 
     pub(crate) fn pid(&self) -> Result<Pid> {
-        if self.is_reaped { Err(Error::Lost) } else { Ok(self.pid) }
+        self.slot.pid()
     }
 
     pub(crate) fn proc_path(&self, name: &str) -> String {
-        format!("/proc/{}/{name}", self.pid)
+        format!("/proc/{}/{name}", self.id())
     }
 
     /// Runs from `registers` to the next event. A system call is not executed.
@@ -108,19 +142,21 @@ impl Tracee {
     }
 
     fn run_freely(&mut self, registers: &mut Registers) -> Result<Event> {
-        let rax = registers.rax;
+        let (pid, rax) = (self.pid()?, registers.rax);
         // Usually only a call's result is new, and one register is cheaper to write than all.
-        if self.known.is_some_and(|known| Registers { rax, ..known } == *registers)
+        if self
+            .known
+            .is_some_and(|(of, known)| of == pid && Registers { rax, ..known } == *registers)
             && !RESTART_CODES.contains(&(rax as i64))
         {
             let offset = std::mem::offset_of!(Registers, rax) as ptrace::AddressType;
-            ptrace::write_user(self.pid()?, offset, rax as i64)?;
+            ptrace::write_user(pid, offset, rax as i64)?;
         } else {
             self.load(registers)?;
         }
         let event = self.next_event(ptrace::sysemu)?;
         *registers = self.registers()?;
-        self.known = Some(*registers);
+        self.known = Some((pid, *registers));
         Ok(event)
     }
 
@@ -196,7 +232,7 @@ impl Tracee {
                 | libc::SIGILL
                 | libc::SIGFPE
                 | libc::SIGTRAP) => {
-                    if let (code @ 1.., address) = raw::signal_cause(self.pid)? {
+                    if let (code @ 1.., address) = raw::signal_cause(self.pid()?)? {
                         return Ok(Event::Fault { signal, code, address });
                     }
                 }
@@ -207,7 +243,9 @@ impl Tracee {
 
     fn wait(&mut self) -> Result<i32> {
         let signal = raw::wait(self.pid()?);
-        self.is_reaped = signal.is_none();
+        if signal.is_none() {
+            self.slot.clear();
+        }
         signal.ok_or(Error::Lost)
     }
 
@@ -262,15 +300,13 @@ impl Tracee {
     }
 
     pub(crate) fn mappings(&self) -> Result<Vec<Mapping>> {
-        Ok(Mapping::all(self.pid)?)
+        Ok(Mapping::all(self.pid()?)?)
     }
 }
 
 impl Drop for Tracee {
     fn drop(&mut self) {
-        if !self.is_reaped && kill(self.pid, Signal::SIGKILL).is_ok() {
-            while self.wait().is_ok() {}
-        }
+        self.end();
     }
 }
 

@@ -190,3 +190,62 @@ fn a_harmless_edit_changes_no_run_and_another_is_named() {
     edit("['./program']", "['./program', 'argument']");
     project.prints(&format!("why {REPORT}"), 4, &["`role` has changed in the system file"]);
 }
+
+/// A thread overdraws the balance long before the main thread asserts that it is not.
+const OVERDRAFT: &str = r#"
+    #include <assert.h>
+    #include <pthread.h>
+    #include <unistd.h>
+    long balance = 100;
+    void withdraw(long amount) {
+        balance -= amount;
+    }
+    void *spend(void *unused) {
+        for (long round = 1; round <= 5; round++) usleep(10000), withdraw(round == 5 ? 500 : round);
+        return 0;
+    }
+    int main(void) {
+        pthread_t thread;
+        pthread_create(&thread, 0, spend, 0);
+        write(1, "up\n", 3), usleep(300000);
+        assert(balance >= 0);
+    }"#;
+
+#[test(needs(PTRACE, GDB), slow)]
+fn gdb_goes_back_from_a_failed_assertion_to_the_write_that_caused_it() {
+    let project = Project::new("reverse", "faults = []", &[ROLE, SCRIPT]);
+    project.compile(OVERDRAFT);
+    project.prints("run s.toml --no-holds", 1, &["balance >= 0"]);
+    let commands = [
+        "continue",
+        "watch balance",
+        "reverse-continue",
+        "print amount",
+        "delete",
+        "break withdraw",
+        "reverse-continue",
+        "reverse-continue",
+        "print balance",
+        "delete",
+        "reverse-finish",
+        "set $before = $pc",
+        "reverse-step",
+        "print $pc == $before",
+        "reverse-next",
+        "reverse-continue",
+        "detach",
+    ];
+    let (session, rest) = debug(&project, &format!("replay {REPORT} --at 0.2 --gdb m1"), &commands);
+    let parts = [
+        "received signal SIGABRT",
+        "Old value = -410\nNew value = 90",
+        "$1 = 500",
+        "amount@entry=4)",
+        "$2 = 97",
+        "spend (unused=",
+        "$3 = 0",
+        "No more reverse-execution history",
+    ];
+    assert_has(&session, &parts);
+    assert_has(&rest, &["the same as recorded"]);
+}

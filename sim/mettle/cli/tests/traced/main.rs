@@ -22,6 +22,7 @@ mod project;
 mod redis;
 mod references;
 mod routes;
+mod snapshots;
 mod support;
 mod surroundings;
 mod system_files;

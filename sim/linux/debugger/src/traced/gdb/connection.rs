@@ -6,11 +6,13 @@ use std::os::unix::net::UnixStream;
 pub(super) struct Connection {
     input: BufReader<UnixStream>,
     output: Vec<u8>,
+    /// Whether the output is dropped, because gdb has had it from an earlier replay.
+    pub(super) is_muted: bool,
 }
 
 impl Connection {
     pub(super) fn new(stream: UnixStream) -> Connection {
-        Connection { input: BufReader::new(stream), output: Vec::new() }
+        Connection { input: BufReader::new(stream), output: Vec::new(), is_muted: false }
     }
 
     pub(super) fn read(&mut self) -> io::Result<u8> {
@@ -33,7 +35,7 @@ impl gdbstub::conn::Connection for Connection {
     type Error = io::Error;
 
     fn write(&mut self, byte: u8) -> io::Result<()> {
-        self.output.push(byte);
+        self.output.extend((!self.is_muted).then_some(byte));
         Ok(())
     }
 

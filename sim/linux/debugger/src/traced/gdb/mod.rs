@@ -4,29 +4,47 @@ mod connection;
 mod registers;
 mod target;
 
-use std::io;
 use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
+use std::sync::atomic::Ordering::Relaxed;
 
 use gdbstub::common::Signal;
 use gdbstub::stub::state_machine::GdbStubStateMachine as Machine;
 use gdbstub::stub::{GdbStub, MultiThreadStopReason as StopReason};
+use gdbstub::target::ext::base::reverse_exec::ReplayLogPosition;
 use mettle_checker::display::time;
 use mettle_exec::{Ending, ExitStatus, ProcessView};
 use mettle_ptrace::{Snapshot, ThreadId, Trap, Traps};
 
+use super::travel::{Position, Subject, TURN, Travel};
+use crate::socket::{RUN_SOCKET, TRAVEL_NOTE};
 use connection::Connection;
-use target::Debuggee;
+use target::{Debuggee, Reverse};
 
 /// The largest packet, in bytes.
 const PACKET_BYTES: usize = 32 << 10;
 
-type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
+/// The packets that bring a new stub into the state of one that gdb has agreed with, and has told to go on.
+const RESUMPTION: [&str; 3] =
+    ["qSupported:multiprocess+;swbreak+;hwbreak+", "QStartNoAckMode", "vCont;c"];
+
+pub(super) type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 pub(super) struct Session {
     /// `None` once gdb has left.
     machine: Option<Machine<'static, Debuggee, Connection>>,
     debuggee: Debuggee,
-    announce: fn(&str),
+    place: Place,
+    /// Where the process has stopped last.
+    position: Position,
+}
+
+/// What all replays of a session have in common.
+pub(super) struct Place {
+    pub(super) subject: Subject,
+    /// The path of gdb's socket.
+    pub(super) socket: PathBuf,
+    pub(super) announce: fn(&str),
 }
 
 /// Returns gdb's number for a signal of Linux.
@@ -41,22 +59,57 @@ fn signal_of(signal: i32) -> Signal {
 }
 
 impl Session {
+    fn new(place: Place, mut debuggee: Debuggee) -> Result<Session> {
+        let stream = UnixStream::connect(place.socket.with_file_name(RUN_SOCKET))?;
+        let stub =
+            GdbStub::builder(Connection::new(stream)).packet_buffer_size(PACKET_BYTES).build()?;
+        let machine = Some(stub.run_state_machine(&mut debuggee)?);
+        Ok(Session { machine, debuggee, place, position: Position::start_of(TURN.load(Relaxed)) })
+    }
+
     /// Lets gdb look at a stopped process, and returns once that should continue.
     pub(super) fn begin(
-        stream: UnixStream,
+        place: Place,
         view: ProcessView,
         snapshot: Snapshot,
         now_ns: u64,
-        announce: fn(&str),
-    ) -> io::Result<(Session, Traps)> {
-        let mut debuggee = Debuggee::new(view, snapshot, now_ns);
-        let stub =
-            GdbStub::builder(Connection::new(stream)).packet_buffer_size(PACKET_BYTES).build();
-        let machine = stub.map_err(io::Error::other)?.run_state_machine(&mut debuggee);
-        let machine = machine.map_err(|error| io::Error::other(error.to_string()))?;
-        let mut session = Session { machine: Some(machine), debuggee, announce };
+    ) -> Result<(Session, Traps)> {
+        let mut session =
+            Session::new(place, Debuggee::new(view, snapshot, now_ns, Traps::default()))?;
         let traps = session.exchange(None);
         Ok((session, traps))
+    }
+
+    /// Continues the session of an earlier replay, in which gdb has set these traps and now awaits a stop.
+    pub(super) fn resume(
+        place: Place,
+        view: ProcessView,
+        snapshot: Snapshot,
+        now_ns: u64,
+        traps: Traps,
+    ) -> Result<Session> {
+        let mut session = Session::new(place, Debuggee::new(view, snapshot, now_ns, traps))?;
+        for packet in RESUMPTION {
+            let checksum = packet.bytes().fold(0, u8::wrapping_add);
+            for byte in format!("${packet}#{checksum:02x}").bytes() {
+                let Some(Machine::Idle(mut idle)) = session.machine.take() else {
+                    return Err("the session cannot be resumed".into());
+                };
+                idle.borrow_conn().is_muted = true;
+                session.machine = Some(idle.incoming_data(&mut session.debuggee, byte)?);
+            }
+        }
+        if let Some(Machine::Running(running)) = &mut session.machine {
+            running.borrow_conn().is_muted = false;
+        }
+        Ok(session)
+    }
+
+    /// Tells gdb that it has gone back to the start of the process.
+    pub(super) fn report_beginning(&mut self) -> Traps {
+        // The thread that gdb has selected may not exist yet.
+        let tid = self.debuggee.view.threads.first().and_then(|it| self.debuggee.tid_of(it.id));
+        self.exchange(Some(StopReason::ReplayLog { tid, pos: ReplayLogPosition::Begin }))
     }
 
     /// Records what the kernel knows, before a thread runs.
@@ -79,6 +132,7 @@ impl Session {
         thread: ThreadId,
         trap: Trap,
     ) -> Traps {
+        self.position = Position::of(&snapshot, thread);
         self.debuggee.snapshot = snapshot;
         // The child of a `vfork` runs in this process's memory, but is none of its threads.
         let Some(tid) = self.debuggee.tid_of(thread) else { return self.debuggee.traps() };
@@ -100,6 +154,7 @@ impl Session {
 
     /// Lets gdb look at a process that a signal is about to kill.
     pub(super) fn report_crash(&mut self, snapshot: Snapshot, signal: i32) {
+        self.position = Position::start_of(TURN.load(Relaxed) + 1);
         self.debuggee.snapshot = snapshot;
         let threads = &self.debuggee.view.threads;
         let crashed = threads.iter().find(|thread| thread.is_latest).or(threads.first());
@@ -121,7 +176,7 @@ impl Session {
         };
         if self.machine.is_some() {
             let Debuggee { view, now_ns, .. } = &self.debuggee;
-            (self.announce)(&format!("after {}, {} {cause}", time(*now_ns), view.name));
+            (self.place.announce)(&format!("after {}, {} {cause}", time(*now_ns), view.name));
         }
         self.exchange(Some(reason));
     }
@@ -137,7 +192,15 @@ impl Session {
     /// Reports a stop, and serves gdb until it resumes the process or leaves. The run goes on in any case.
     fn exchange(&mut self, reason: Option<StopReason<u64>>) -> Traps {
         if let Err(error) = self.serve(reason) {
-            (self.announce)(&format!("the connection to gdb has ended: {error}"));
+            (self.place.announce)(&format!("the connection to gdb has ended: {error}"));
+        }
+        if let Some(reverse) = self.debuggee.reverse {
+            let stepping = match reverse {
+                Reverse::Continue => None,
+                Reverse::Step(tid) => Some(tid.get()),
+            };
+            Travel::new(self.place.subject, &self.debuggee.traps(), self.position, stepping)
+                .rewind(&self.place.socket.with_file_name(TRAVEL_NOTE));
         }
         if self.machine.is_some() { self.debuggee.traps() } else { Traps::default() }
     }

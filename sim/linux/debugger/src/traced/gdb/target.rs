@@ -11,6 +11,9 @@ use gdbstub::target::ext::base::multithread::{
     MultiThreadBase, MultiThreadResume, MultiThreadResumeOps, MultiThreadSchedulerLocking,
     MultiThreadSchedulerLockingOps, MultiThreadSingleStep, MultiThreadSingleStepOps,
 };
+use gdbstub::target::ext::base::reverse_exec::{
+    ReverseCont, ReverseContOps, ReverseStep, ReverseStepOps,
+};
 use gdbstub::target::ext::breakpoints::{
     Breakpoints, BreakpointsOps, HwWatchpoint, HwWatchpointOps, SwBreakpoint, SwBreakpointOps,
     WatchKind,
@@ -40,6 +43,14 @@ pub(super) struct Debuggee {
     breakpoints: BTreeSet<u64>,
     watchpoints: Vec<Watchpoint>,
     stepping: Option<ThreadId>,
+    /// What gdb has asked for, if it goes back.
+    pub(super) reverse: Option<Reverse>,
+}
+
+#[derive(Clone, Copy)]
+pub(super) enum Reverse {
+    Continue,
+    Step(Tid),
 }
 
 pub(super) fn kind_of(watchpoint: Watchpoint) -> WatchKind {
@@ -70,14 +81,20 @@ fn copy_part(data: &[u8], offset: u64, length: usize, buffer: &mut [u8]) -> usiz
 }
 
 impl Debuggee {
-    pub(super) fn new(view: ProcessView, snapshot: Snapshot, now_ns: u64) -> Debuggee {
+    pub(super) fn new(
+        view: ProcessView,
+        snapshot: Snapshot,
+        now_ns: u64,
+        traps: Traps,
+    ) -> Debuggee {
         Debuggee {
             view,
             snapshot,
             now_ns,
-            breakpoints: BTreeSet::new(),
-            watchpoints: Vec::new(),
+            breakpoints: traps.breakpoints,
+            watchpoints: traps.watchpoints,
             stepping: None,
+            reverse: None,
         }
     }
 
@@ -185,8 +202,30 @@ impl MultiThreadResume for Debuggee {
         Some(self)
     }
 
+    fn support_reverse_cont(&mut self) -> Option<ReverseContOps<'_, Tid, Self>> {
+        Some(self)
+    }
+
+    fn support_reverse_step(&mut self) -> Option<ReverseStepOps<'_, Tid, Self>> {
+        Some(self)
+    }
+
     fn support_scheduler_locking(&mut self) -> Option<MultiThreadSchedulerLockingOps<'_, Self>> {
         Some(self)
+    }
+}
+
+impl ReverseCont<Tid> for Debuggee {
+    fn reverse_cont(&mut self) -> Result<(), Infallible> {
+        self.reverse = Some(Reverse::Continue);
+        Ok(())
+    }
+}
+
+impl ReverseStep<Tid> for Debuggee {
+    fn reverse_step(&mut self, tid: Tid) -> Result<(), Infallible> {
+        self.reverse = Some(Reverse::Step(tid));
+        Ok(())
     }
 }
 

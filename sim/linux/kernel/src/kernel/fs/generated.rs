@@ -121,7 +121,7 @@ fn statistics(sys: &mut Sys) -> String {
 
 fn boot_id(sys: &mut Sys) -> String {
     let (mut bytes, power_offs) = ([0; 16], sys.machine().power_offs);
-    sys.streams.open("boot id", sys.host().number(), power_offs).fill_bytes(&mut bytes);
+    sys.streams.of_boot().open("boot id", sys.host().number(), power_offs).fill_bytes(&mut bytes);
     uuid(&bytes)
 }
 

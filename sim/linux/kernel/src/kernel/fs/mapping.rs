@@ -144,7 +144,7 @@ impl Sys<'_> {
         {
             return Ok(file.clone());
         }
-        let file = Arc::new(real(raw::memory_file())?);
+        let file = Arc::new(real(raw::constant_file())?);
         real(file.write_all_at(&bytes, 0))?;
         if self.is_isolated() && self.mapped_copies.len() < COPIES_MAX {
             self.mapped_copies.push((bytes, file.clone()));

@@ -6,12 +6,13 @@
 mod agenda;
 mod messages;
 mod process;
+mod snapshot;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 
 use mettle_debugger::Target;
@@ -28,6 +29,7 @@ use crate::stack::ThreadStack;
 pub(crate) use agenda::{contains, due_ns};
 pub(crate) use messages::requester;
 use process::Process;
+pub use snapshot::{Side, Snapshot, Unfinished, take_snapshot};
 
 type Processes = BTreeMap<ProcessId, Process>;
 type Job = Box<dyn FnOnce(&mut Processes) -> Result<(), Escape> + Send>;
@@ -36,6 +38,8 @@ static MACHINES: OnceLock<Machines> = OnceLock::new();
 static JOB: Mutex<Option<Job>> = Mutex::new(None);
 static TRACER: Baton = Baton::new();
 static CALLER: Baton = Baton::new();
+/// The simulated thread that waits for the tracer.
+static CALLING_THREAD: AtomicUsize = AtomicUsize::new(0);
 static IS_RUNNING: AtomicBool = AtomicBool::new(false);
 
 /// The caller must not have the filter yet.
@@ -68,6 +72,7 @@ pub(crate) fn spawn_tracer() -> io::Result<()> {
 /// Waits while the tracer does a job. The kernel must be unlocked. An error ends the run.
 fn on_tracer(job: impl FnOnce(&mut Processes) -> Result<(), Escape> + Send + 'static) {
     *locked(&JOB) = Some(Box::new(job));
+    CALLING_THREAD.store(raw::thread_id().unwrap_or_default(), Ordering::Relaxed);
     TRACER.pass();
     CALLER.wait();
 }
@@ -187,4 +192,10 @@ pub(crate) fn executables() -> io::Result<Option<Executables>> {
         used.hashes.insert(file.path, file.hash);
     }
     Ok(Some(used))
+}
+
+/// Returns the CPU time of this process and its traced ones, and the largest peak of memory among those (KiB).
+pub fn usage() -> (std::time::Duration, u64) {
+    let mettle_exec::Usage { cpu, peak_kib } = mettle_exec::usage();
+    (cpu, peak_kib)
 }

@@ -1,0 +1,234 @@
+//! Keeps snapshots of runs, and continues each job from the latest one that it shares.
+//!
+//! A snapshot is a child process that has stopped in its run. It is only a shortcut: if anything about it fails, the job
+//! runs from the start.
+
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::net::UnixStream;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Instant;
+
+use mettle_checker::display::count;
+use mettle_page::verdict::Row;
+use mettle_sweep::child::Cost;
+use mettle_sweep::interrupt;
+use mettle_sweep::snapshot::{BYTES_MAX, Snapshot};
+
+use super::runner::Runner;
+use crate::branch;
+use crate::job::{self, Aborted, ChildAnswer, Job, JobResult, MARKER, SnapshotAt, SnapshotRequest};
+use crate::origin::hash;
+
+/// The number of snapshots that a command keeps.
+const SNAPSHOTS_MAX: usize = 4;
+/// The number of attempts at a snapshot that are remembered.
+const ENTRIES_MAX: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Snapshots {
+    /// The one that was used last comes last.
+    entries: Mutex<Vec<Entry>>,
+    /// Why the system cannot be copied.
+    refusal: OnceLock<String>,
+    /// The number of runs that have continued from a snapshot.
+    copies: AtomicU64,
+}
+
+struct Entry {
+    /// The hash of all that the run has depended on.
+    run: String,
+    moment: SnapshotAt,
+    attempt: Arc<OnceLock<Attempt>>,
+}
+
+/// What has come of a run that was to become a snapshot.
+#[derive(Clone)]
+struct Attempt {
+    /// The simulated time that it has reached (ns).
+    at_ns: u64,
+    result: Option<Result<Arc<Snapshot>, Aborted>>,
+}
+
+/// Sends a job, awaits its answer, and adds what that has cost to `total`.
+fn ask(mut socket: &UnixStream, job: &Job, total: &mut Cost) -> Option<ChildAnswer> {
+    let began = Instant::now();
+    socket.write_all(&job.encode().ok()?).ok()?;
+    let mut lines = BufReader::new(socket).split(b'\n').map_while(Result::ok);
+    let marker = MARKER.trim_start().as_bytes();
+    let answer: ChildAnswer =
+        lines.find_map(|line| serde_json::from_slice(line.strip_prefix(marker)?).ok())?;
+    total.add(Cost { wall_seconds: began.elapsed().as_secs_f64(), ..answer.cost });
+    Some(answer)
+}
+
+impl Snapshots {
+    fn entries(&self) -> MutexGuard<'_, Vec<Entry>> {
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Says how many runs have not had to boot, or why the system cannot be copied.
+    pub(super) fn row(&self) -> Option<Row> {
+        let text = match (self.refusal.get(), self.copies.load(Ordering::Relaxed)) {
+            (Some(why), _) => {
+                format!("each run had to boot, because the system cannot be copied: {why}")
+            }
+            (None, 0) => return None,
+            (None, copies) => {
+                format!("{} continued from a shared boot", count(copies as usize, "run"))
+            }
+        };
+        Some(("snapshots", text))
+    }
+
+    /// Returns `None` if the job must run from the start.
+    pub(super) fn run(&self, runner: &Runner, job: &Job, total: &mut Cost) -> Option<JobResult> {
+        if self.refusal.get().is_some() || interrupt::is_set() {
+            return None;
+        }
+        let snapshot = match self.latest(runner, job, total)? {
+            Ok(snapshot) => snapshot,
+            Err(aborted) => return Some(JobResult::Aborted(aborted)),
+        };
+        match ask(&snapshot.copy().ok()?, job, total)?.result {
+            JobResult::NoSnapshot(why) => {
+                self.refusal.get_or_init(|| why);
+                None
+            }
+            result => {
+                self.copies.fetch_add(1, Ordering::Relaxed);
+                Some(result)
+            }
+        }
+    }
+
+    /// Returns the latest snapshot that a job shares, or how the job ends before that.
+    fn latest(
+        &self,
+        runner: &Runner,
+        job: &Job,
+        total: &mut Cost,
+    ) -> Option<Result<Arc<Snapshot>, Aborted>> {
+        let fork_ns = job.fork.map_or(u64::MAX, |fork| fork.at_ns);
+        if fork_ns == 0 {
+            return None;
+        }
+        let mut common = Job { fork: None, output: job::Output::default(), ..job.clone() };
+        let mut base = None;
+        if branch::has_boot(&job.plan, &runner.test.system) {
+            let boot = Job { plan: branch::boot_part(&job.plan), end_ns: None, ..common.clone() };
+            let attempt = self.attempt(runner, boot, SnapshotAt::EndOfBoot, None, total)?;
+            base = attempt.result.filter(|_| attempt.at_ns < fork_ns);
+        }
+        if job.fork.is_none() || base.as_ref().is_some_and(Result::is_err) {
+            return base;
+        }
+        let base =
+            self.latest_before(&identity(&mut common)?, fork_ns).or(base.and_then(Result::ok));
+        let attempt =
+            self.attempt(runner, common, SnapshotAt::Before(fork_ns), base.clone(), total)?;
+        attempt.result.or(base.map(Ok))
+    }
+
+    fn latest_before(&self, run: &str, at_ns: u64) -> Option<Arc<Snapshot>> {
+        let entries = self.entries();
+        let earlier =
+            entries.iter().filter(|it| it.run == run && it.moment <= SnapshotAt::Before(at_ns));
+        earlier
+            .filter_map(|it| Some((it.moment, it.snapshot()?)))
+            .max_by_key(|it| it.0)
+            .map(|it| it.1)
+    }
+
+    /// Runs a job from `base` until a moment, unless that has been done. Other threads wait for the same attempt.
+    fn attempt(
+        &self,
+        runner: &Runner,
+        mut job: Job,
+        moment: SnapshotAt,
+        base: Option<Arc<Snapshot>>,
+        total: &mut Cost,
+    ) -> Option<Attempt> {
+        let run = identity(&mut job)?;
+        let mut entries = self.entries();
+        let known = entries.iter().position(|it| it.run == run && it.moment == moment);
+        let entry = known.map_or_else(
+            || Entry { run, moment, attempt: Arc::default() },
+            |at| entries.remove(at),
+        );
+        let attempt = entry.attempt.clone();
+        entries.push(entry);
+        drop(entries);
+        let attempt = attempt.get_or_init(|| {
+            let bytes_max = BYTES_MAX.saturating_sub(base.as_ref().map_or(0, |it| it.bytes));
+            job.snapshot = Some(SnapshotRequest { moment, bytes_max });
+            self.take(runner, &job, base, total).unwrap_or(Attempt { at_ns: 0, result: None })
+        });
+        self.evict();
+        Some(attempt.clone())
+    }
+
+    fn take(
+        &self,
+        runner: &Runner,
+        job: &Job,
+        base: Option<Arc<Snapshot>>,
+        total: &mut Cost,
+    ) -> Option<Attempt> {
+        let is_first = base.is_none();
+        let snapshot =
+            base.map_or_else(|| Snapshot::start(runner.command(job)), Snapshot::continuing);
+        let mut snapshot = snapshot.ok()?;
+        let ChildAnswer { result, at_ns, .. } = ask(&snapshot.channel, job, total)?;
+        let result = match result {
+            JobResult::Snapshot { bytes } => {
+                snapshot.bytes += bytes;
+                Some(Ok(Arc::new(snapshot)))
+            }
+            // Every job that shares the snapshot would have to be tried again in the same way.
+            JobResult::Aborted(aborted)
+                if aborted.stuck.is_some() || aborted.correction.is_some() =>
+            {
+                Some(Err(aborted))
+            }
+            JobResult::NoSnapshot(why) if is_first => {
+                self.refusal.get_or_init(|| why);
+                None
+            }
+            JobResult::NoSnapshot(_) | JobResult::Aborted(_) | JobResult::Judged(_) => None,
+        };
+        Some(Attempt { at_ns, result })
+    }
+
+    /// Forgets what was used longest ago, down to the limits. A snapshot lives on until its runs and its copies end.
+    fn evict(&self) {
+        let mut entries = self.entries();
+        let is_within_limits = |entries: &[Entry]| {
+            let sizes: Vec<u64> =
+                entries.iter().filter_map(Entry::snapshot).map(|it| it.bytes).collect();
+            entries.len() <= ENTRIES_MAX
+                && sizes.len() <= SNAPSHOTS_MAX
+                && sizes.iter().sum::<u64>() <= BYTES_MAX
+        };
+        let excess =
+            (0..entries.len()).find(|from| is_within_limits(&entries[*from..])).unwrap_or(0);
+        let evicted: Vec<Entry> = entries.drain(..excess).collect();
+        // Ending a snapshot takes a while.
+        drop(entries);
+        drop(evicted);
+    }
+}
+
+impl Entry {
+    fn snapshot(&self) -> Option<Arc<Snapshot>> {
+        self.attempt.get()?.result.as_ref()?.as_ref().ok().cloned()
+    }
+}
+
+/// Hashes a job, apart from its limit of real time, which differs among the trials of a search.
+fn identity(job: &mut Job) -> Option<String> {
+    let limit = job.rules.real_time_ns.take();
+    let bytes = job.encode();
+    job.rules.real_time_ns = limit;
+    bytes.ok().as_deref().map(hash)
+}
