@@ -5,8 +5,10 @@
 
 mod process;
 mod program;
+mod snapshots;
 
 pub(crate) use crate::child::{ChildResult, FaultActivation, Judged};
 
 pub(crate) use process::{RunEnd, RunJob, check_report, listed, run, run_judged};
 pub(crate) use program::{Program, current_binary};
+pub(crate) use snapshots::Snapshots;

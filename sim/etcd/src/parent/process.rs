@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Command, Output};
 
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
@@ -136,18 +136,23 @@ pub(crate) fn check_report(folder: &Path) -> Result<(), HarnessError> {
 
 fn execute(job: &RunJob) -> Result<(Output, Cost), HarnessError> {
     job.report.as_deref().map_or(Ok(()), check_report)?;
-    let program = job.runner.clone().map_or_else(current_binary, Ok)?;
-    let mut command = job.program.command(&program, &words(job));
+    let mut command = command(job)?;
     // The parent-death signal is tied to the spawning thread. That is safe, as this thread also waits for the child.
     child::end_with_parent(&mut command, libc::SIGTERM);
+    child::run(&mut command, job.plan.print().as_bytes(), &job.forward)
+        .map_err(|cause| HarnessError::NoChild { cause })
+}
+
+pub(super) fn command(job: &RunJob) -> Result<Command, HarnessError> {
+    let program = job.runner.clone().map_or_else(current_binary, Ok)?;
+    let mut command = job.program.command(&program, &words(job));
     if let Some(folder) = &job.folder {
         command.current_dir(folder);
     }
     // A separate process group keeps the terminal's Ctrl-C from reaching the child.
     command.process_group(0);
     command.envs(job.env.iter().map(|(name, value)| (name, value)));
-    child::run(&mut command, job.plan.print().as_bytes(), &job.forward)
-        .map_err(|cause| HarnessError::NoChild { cause })
+    Ok(command)
 }
 
 fn parse_result(Output { status, stdout, stderr }: &Output) -> Result<Judged, HarnessError> {

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::commands::SAME_RUN;
 use super::session::Expect::{File, Stderr, Stdout};
 use super::session::{Line, Session, value_at};
+use super::why::copy_continues_as_from_the_start;
 use super::workspace::Workspace;
 
 const PTRACE: Need = Need {
@@ -109,12 +110,19 @@ const ON_NEWER_RELEASES: [(&str, i32, &str); 6] = [
     ("etcd/downgrade --server @7 --swap-server @6", 0, "downgrade ×1"),
 ];
 
-pub(super) fn tests() -> [Test; 5] {
+pub(super) fn tests() -> [Test; 7] {
     let which = |test: Test| test.needs(&[ETCD, PTRACE]);
     [
         which(Test::new(format!("executables::{}", SESSION.name), || SESSION.run())),
         which(Test::new("executables::a replay refuses a changed file", changed_file_is_refused)),
         which(Test::new("executables::an unsynced WAL has data to lose", unsynced_wal_is_lost)),
+        which(Test::new("executables::a copy of etcd continues its run", || {
+            copy_continues_as_from_the_start("etcd/wal-hole", &["--server", "etcd"])
+        })),
+        Test::new("executables::a copy of the built-in server continues its run", || {
+            copy_continues_as_from_the_start("smoke/kill-3", &[])
+        })
+        .needs(&[PTRACE]),
         Test::new("executables::an old report keeps its file system", strict_posix_is_unordered),
         Test::new("executables::etcd 3.6 and 3.7", newer_releases).needs(&[NEWER_RELEASES, PTRACE]),
     ]

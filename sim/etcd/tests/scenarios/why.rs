@@ -1,11 +1,14 @@
 //! Tests that `why` finds the right time and fault for known bugs, and that reseeding leaves earlier events unchanged.
 
 use std::fs::File;
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use mettle_sweep::snapshot::{BYTES_MAX, Snapshot};
 use mettle_testing::Failed;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::simulated::{describe, output, root, simulator, target};
 
@@ -95,6 +98,59 @@ pub(super) fn fork_keeps_earlier_events() -> Result<(), Failed> {
         return Err("two reseeded continuations are identical".into());
     }
     Ok(std::fs::remove_dir_all(folder)?)
+}
+
+/// Continues a run from a snapshot of a snapshot, and compares that with the same continuation from the start.
+/// `server` has the arguments that select the server.
+pub(super) fn copy_continues_as_from_the_start(
+    scenario: &str,
+    server: &[&str],
+) -> Result<(), Failed> {
+    let folder = tempfile::tempdir()?;
+    let mut run = Command::new(simulator()?);
+    output(
+        run.args(["run", scenario, "--seed", "1"])
+            .args(server)
+            .arg("--report-dir")
+            .arg(folder.path()),
+    )?;
+    let plan = folder.path().join("plan.json");
+    let child = |arguments: [&str; 2]| {
+        let mut child = Command::new(simulator()?);
+        child.arg("child").args(arguments).args(server);
+        Ok::<_, Failed>(child)
+    };
+    let ask = |mut socket: &UnixStream, line: Value| {
+        writeln!(socket, "{line}")?;
+        let answer = BufReader::new(socket).lines().next().ok_or("the child has not answered")?;
+        Ok::<Value, Failed>(answer?.parse()?)
+    };
+    let request = |from_ns: u64| json!({ "from_ns": from_ns, "bytes_max": BYTES_MAX });
+    let first = Snapshot::start(child(["--snapshot", &request(1_000_000_000).to_string()])?)?;
+    ask(&first.channel, std::fs::read_to_string(&plan)?.parse()?)?;
+    let second = Snapshot::continuing(first.into())?;
+    ask(
+        &second.channel,
+        json!({ "goal": { "Snapshot": request(2_000_000_000) }, "seconds": 600 }),
+    )?;
+    let mut hashes = Vec::new();
+    for number in 1..=2 {
+        let goal = json!({ "Continuation": { "at_ns": 2_500_000_000_u64, "number": number } });
+        let copied = ask(&second.copy()?, json!({ "goal": goal, "seconds": 600 }))?;
+        let whole = child(["--fork", &format!("2500000000:{number}")])?
+            .stdin(File::open(&plan)?)
+            .output()?;
+        for answer in [copied, serde_json::from_slice(&whole.stdout)?] {
+            hashes.push(
+                answer["judged"]["verdict"]["trace_hash"]
+                    .as_str()
+                    .ok_or(answer.to_string())?
+                    .to_owned(),
+            );
+        }
+    }
+    let is_right = hashes[0] == hashes[1] && hashes[2] == hashes[3] && hashes[0] != hashes[2];
+    if is_right { Ok(()) } else { Err(format!("a copy is another run: {hashes:?}").into()) }
 }
 
 /// Returns the time (ns) and text of each line of a report's trace.

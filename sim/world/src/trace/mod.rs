@@ -72,6 +72,9 @@ pub struct Trace {
 /// Callback invoked when the run reaches its stop point.
 type OnStop = Box<dyn FnOnce() + Send>;
 
+/// Callback invoked at the first event at or after a time. It returns the time of its next call.
+type OnPause = Box<dyn FnMut() -> u64 + Send>;
+
 struct State {
     keep: Keep,
     hash: Rolling,
@@ -85,6 +88,7 @@ struct State {
     stop: Option<Stop>,
     on_stop: Option<OnStop>,
     has_stopped: bool,
+    pause: Option<(u64, OnPause)>,
 }
 
 impl fmt::Debug for State {
@@ -118,6 +122,7 @@ impl Trace {
             stop,
             on_stop: None,
             has_stopped: false,
+            pause: None,
         };
         Trace { state: Arc::new(Mutex::new(state)), is_watched, is_listed, cuts }
     }
@@ -181,6 +186,12 @@ impl Trace {
         self.state().on_stop = Some(Box::new(stop));
     }
 
+    /// Calls `pause` at the first event at or after `at_ns`, and again at the time that it returns. It must not use the
+    /// trace. Unlike a timer, it does not change the run.
+    pub fn pause_at(&self, at_ns: u64, pause: impl FnMut() -> u64 + Send + 'static) {
+        self.state().pause = Some((at_ns, Box::new(pause)));
+    }
+
     /// Records an event with a text description. The text is hashed, so changing it changes the event hash.
     pub fn record(
         &self,
@@ -217,6 +228,9 @@ impl Trace {
         state.events += 1;
         if let Some(listing) = &mut state.listing {
             listing.hear(&line);
+        }
+        if let Some((at_ns, pause)) = state.pause.as_mut().filter(|it| it.0 <= line.at_ns) {
+            *at_ns = pause();
         }
         let stops = match state.stop {
             Some(Stop::After(event)) => state.events == event,

@@ -29,6 +29,7 @@ mod quota;
 #[cfg(madsim)]
 mod replicas;
 mod rpc_listing;
+pub mod snapshot;
 #[cfg(madsim)]
 mod status_poller;
 #[cfg(madsim)]
@@ -72,6 +73,8 @@ pub struct Options {
     pub is_reported: bool,
     /// Switches to alternative random streams partway through the run.
     pub fork: Option<Fork>,
+    /// Turns the run into a snapshot.
+    pub snapshot: Option<snapshot::Request>,
     /// The directory that gets the members' files when a simulated run ends or stops.
     pub export: Option<std::path::PathBuf>,
     /// The core file that is wanted when the run stops.
@@ -87,6 +90,7 @@ impl Options {
             log: None,
             is_reported: false,
             fork: None,
+            snapshot: None,
             export: None,
             core: None,
         }

@@ -21,7 +21,7 @@ use rand::RngCore;
 use super::{
     Options, Subject, collect, inspect, isolated_leader, replicas, rpc_listing, status_poller,
 };
-use super::{divergence, quota, wal_checks};
+use super::{divergence, quota, snapshot, wal_checks};
 use crate::client::recorder::Recorder;
 use crate::context::RunContext;
 use crate::context::ledger::FaultLedger;
@@ -55,53 +55,66 @@ struct Collected {
 /// Simulates a plan. Call it at most once per process, because the server's hook can be set only once. The ledger has
 /// the cluster model.
 pub fn simulate(spec: &RunSpec, options: Options) -> (Outcome, FaultLedger) {
-    let (outcome, ledger, _) = simulate_and_describe(spec, options);
+    let (outcome, ledger, _) = simulate_and_describe(spec, options, None);
     (outcome, ledger)
 }
 
-/// Also returns the description of the executables' processes, if the run was stopped.
+/// The outcome, the ledger, and the description of the executables' processes if the run was stopped.
+pub(super) type Simulated = (Outcome, FaultLedger, String);
+
+/// With `conclude`, the simulation's own thread passes the result to that, which must end the process.
 pub(super) fn simulate_and_describe(
     spec: &RunSpec,
     options: Options,
-) -> (Outcome, FaultLedger, String) {
+    conclude: Option<Box<dyn FnOnce(Simulated) + Send>>,
+) -> Simulated {
     let log =
         server_log::install(options.log.as_deref(), options.is_reported, options.trace.window());
     let (collected, trace) = (Arc::<Collected>::default(), options.trace.clone());
-    let export = options.export.clone();
+    let (spec, export) = (Arc::new(spec.clone()), options.export.clone());
     let workload_recorder = WorkloadRecorder::new(options.is_reported && spec.tape().is_none());
     let (end, ended) = mpsc::channel();
     record_panics(options.subject.target.tools(), collected.clone(), end.clone());
+    let simulation = {
+        let (spec, collected, recorder) =
+            (spec.clone(), collected.clone(), workload_recorder.clone());
+        AssertUnwindSafe(move || run_thread(spec, options, recorder, &collected))
+    };
+    let gather = Arc::new(move |has_returned: bool| {
+        if has_returned {
+            // Replacing the hook waits for a call in progress, which after a panic may never return.
+            drop(std::panic::take_hook());
+        }
+        let exported =
+            collected.run.get().zip(export.as_ref()).map(|(run, to)| export_disks(run, to));
+        let mut outcome = if let (Some(run), true) = (collected.run.get(), trace.has_stopped()) {
+            Outcome { still: Some(inspect::look_around(run)), ..Outcome::default() }
+        } else {
+            Outcome { tape: workload_recorder.take(), ..outcome(&spec, &collected, &trace) }
+        };
+        outcome.timeline.log = log.take();
+        let unexported = exported.and_then(Result::err).map(|error| error.to_string());
+        if let Some(reason) = collected.failure.get().cloned().or(unexported) {
+            outcome.harness = Some(HarnessError::InChild { reason, trace: Vec::new() });
+        }
+        if !has_returned && outcome.panic.is_none() {
+            outcome.harness = Some(HarnessError::PanicOutside);
+        }
+        let ledger = collected.run.get().map(|run| run.ledger.clone()).unwrap_or_default();
+        (outcome, ledger, collected.programs.get().cloned().unwrap_or_default())
+    });
+    let conclude = conclude.zip(Some(gather.clone()));
+    let builder = std::thread::Builder::new().name(THREAD.to_owned()).stack_size(16 << 20);
     #[allow(clippy::disallowed_methods, reason = "the one thread that all simulated tasks share")]
-    let thread = {
-        let (spec, collected, workload_recorder) =
-            (Arc::new(spec.clone()), collected.clone(), workload_recorder.clone());
-        let simulation =
-            AssertUnwindSafe(move || run_thread(spec, options, workload_recorder, &collected));
-        let builder = std::thread::Builder::new().name(THREAD.to_owned()).stack_size(16 << 20);
-        builder.spawn(move || end.send(catch_unwind(simulation).is_ok()))
-    };
+    let thread = builder.spawn(move || {
+        let has_returned = catch_unwind(simulation).is_ok();
+        if let Some((conclude, gather)) = conclude {
+            conclude(gather(has_returned));
+        }
+        end.send(has_returned)
+    });
     thread.expect("cannot spawn the simulation thread");
-    let has_returned = ended.recv().unwrap_or(false);
-    if has_returned {
-        // Replacing the hook waits for a call in progress, which after a panic may never return.
-        drop(std::panic::take_hook());
-    }
-    let exported = collected.run.get().zip(export).map(|(run, to)| export_disks(run, &to));
-    let mut outcome = if let (Some(run), true) = (collected.run.get(), trace.has_stopped()) {
-        Outcome { still: Some(inspect::look_around(run)), ..Outcome::default() }
-    } else {
-        Outcome { tape: workload_recorder.take(), ..outcome(spec, &collected, &trace) }
-    };
-    outcome.timeline.log = log.take();
-    let unexported = exported.and_then(Result::err).map(|error| error.to_string());
-    if let Some(reason) = collected.failure.get().cloned().or(unexported) {
-        outcome.harness = Some(HarnessError::InChild { reason, trace: Vec::new() });
-    }
-    if !has_returned && outcome.panic.is_none() {
-        outcome.harness = Some(HarnessError::PanicOutside);
-    }
-    let ledger = collected.run.get().map(|run| run.ledger.clone()).unwrap_or_default();
-    (outcome, ledger, collected.programs.get().cloned().unwrap_or_default())
+    gather(ended.recv().unwrap_or(false))
 }
 
 /// Writes each member's files, as it would read them, to a directory with its name.
@@ -146,11 +159,19 @@ fn run_thread(
 
 /// Creates the simulated world, and boots the members.
 fn start(spec: Arc<RunSpec>, options: Options, workload_recorder: WorkloadRecorder) -> RunContext {
-    let Options { trace, fork, subject, .. } = options;
+    let Options { trace, fork, snapshot, subject, .. } = options;
     let Subject { target, workloads, invariants } = subject;
     let (net, disk) = (net_config(spec.plan()), disk_config(spec.plan()));
     let config = EnvironmentConfig { net, disk, event_ns: spec.disk.event_ns };
-    let mut environment = Environment::new(Streams::forked(spec.seed, fork), config, trace);
+    let streams = if snapshot.is_some() {
+        snapshot::streams(spec.seed)
+    } else {
+        Streams::forked(spec.seed, fork)
+    };
+    let mut environment = Environment::new(streams, config, trace);
+    if let Some(request) = snapshot {
+        snapshot::install(&environment, request);
+    }
     environment.disk.set_writeback(writeback(spec.plan()));
     environment.disk = environment.disk.clone().with_set_aside(target.set_aside_directory());
     target.prepare_machines(&mut environment);

@@ -1,5 +1,7 @@
 //! Reruns a plan in parallel with new seeds from a given time on ("futures"), and counts those that fail the same way.
 
+use std::time::Duration;
+
 use indicatif::ProgressBar;
 use mettle_plans::why::Continuations;
 use mettle_reports::verdict::Bucket;
@@ -7,10 +9,14 @@ use mettle_scenarios::Plan;
 use mettle_sweep::{Limits, pool};
 
 use super::super::shrink::finding;
+use super::subject::Subject;
 use crate::console;
 use crate::error::HarnessError;
-use crate::parent::{self, Program, RunJob};
+use crate::parent::{self, Program, RunJob, Snapshots};
 use mettle_world::stream::Fork;
+
+/// A copy of a snapshot may take this many times as long as the whole run.
+const PATIENCE: f64 = 20.0;
 
 /// Runs reseeded continuations of a plan, within a time limit.
 pub(super) struct Futures {
@@ -20,6 +26,7 @@ pub(super) struct Futures {
     jobs: usize,
     limits: Limits,
     program: Program,
+    snapshots: Snapshots,
     /// Number of runs so far.
     pub(super) runs: u64,
     bar: ProgressBar,
@@ -31,10 +38,12 @@ impl Futures {
         number: u16,
         jobs: usize,
         limits: Limits,
-        program: Program,
+        Subject { program, seconds, .. }: &Subject,
     ) -> Futures {
         let bar = console::spinner("{spinner} {pos} tried in {elapsed}; reseeding at {msg}");
-        Futures { bucket, number, jobs, limits, program, runs: 0, bar }
+        let snapshots =
+            Snapshots::new(*program, Duration::from_secs_f64((seconds + 1.0) * PATIENCE));
+        Futures { bucket, number, jobs, limits, program: *program, snapshots, runs: 0, bar }
     }
 
     /// Clears the progress bar.
@@ -61,6 +70,10 @@ impl Continuations for Futures {
             return Ok(None);
         }
         self.bar.set_message(format!("{:.3} s", at_ns as f64 / 1e9));
+        if futures > 1 {
+            self.snapshots.prepare(plan, at_ns);
+        }
+        let snapshots = Some(&self.snapshots).filter(|_| futures > 1);
         let (bucket, bar, runs) = (&self.bucket, &self.bar, &mut self.runs);
         let (mut failing, mut error, mut is_cut_short) = (0, None, false);
         pool::each(
@@ -73,7 +86,8 @@ impl Continuations for Futures {
                 let mut job = RunJob::by(self.program, plan.clone());
                 job.fork = Some(Fork { at_ns, number });
                 job.seconds = Some(self.limits.left().as_secs() + 1);
-                let judged = parent::run_judged(&job).0?;
+                let copied = snapshots.and_then(|it| it.run(Fork { at_ns, number }));
+                let judged = copied.map_or_else(|| parent::run_judged(&job).0, Ok)?;
                 Ok(Some(finding(&judged.verdict.findings, bucket).is_some()))
             },
             |_, fails: Result<Option<bool>, HarnessError>| {

@@ -50,7 +50,7 @@ pub(crate) fn why(args: &WhyArgs, program: Program) -> Result<u8, HarnessError> 
         args.futures,
         jobs,
         limits,
-        program,
+        &subject,
     );
     let answer = asked(&subject, futures)?;
     let Subject { report, verdict, found, .. } = &subject;

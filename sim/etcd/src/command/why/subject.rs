@@ -35,7 +35,7 @@ pub(super) struct Subject {
     /// When each fault fired, and which members it affected.
     pub(super) strikes: Vec<FaultActivation>,
     /// CPU time of one run, in seconds.
-    seconds: f64,
+    pub(super) seconds: f64,
 }
 
 impl Subject {

@@ -25,9 +25,10 @@ use mettle_world::member::Member;
 use mettle_world::stream::Fork;
 use mettle_world::trace::{InspectOptions, Keep, Trace};
 
-use super::{Options, Subject};
+use super::{Options, Subject, snapshot};
+use crate::context::ledger::FaultLedger;
 use crate::error::HarnessError;
-use crate::outcome::Violation;
+use crate::outcome::{Outcome, Violation};
 use crate::transcript::Transcript;
 use crate::verdict::invariant::{Broken, Evidence};
 use crate::verdict::{self, Finished, STEPS, report_dir};
@@ -35,7 +36,7 @@ pub use result::{ChildResult, FaultActivation, Judged};
 use watchdog::Watchdog;
 
 /// The arguments of the internal `child` command that apply to every target
-#[derive(Args, Debug)]
+#[derive(Args, Clone, Debug)]
 pub struct RunArgs {
     /// Write the report into this directory
     #[arg(long)]
@@ -55,6 +56,9 @@ pub struct RunArgs {
     /// At time AT (ns), switch to the alternative random streams with this NUMBER
     #[arg(long, value_name = "AT:NUMBER")]
     fork: Option<Fork>,
+    /// Become a snapshot, as JSON. The plan is then one line, and the standard streams are a socket
+    #[arg(long, value_parser = json::<snapshot::Request>)]
+    snapshot: Option<snapshot::Request>,
     /// Write the members' files into this directory when the run ends or stops
     #[arg(long)]
     export: Option<PathBuf>,
@@ -86,7 +90,13 @@ type Choose<'a> = &'a dyn Fn() -> Result<Subject, HarnessError>;
 /// Runs the plan on standard input, which may name these probes.
 pub fn run(args: &RunArgs, probes: &[&str], choose: Choose<'_>) -> Result<u8, HarnessError> {
     let mut text = String::new();
-    std::io::stdin().read_to_string(&mut text).map_err(|cause| HarnessError::NoPlan { cause })?;
+    let mut input = std::io::stdin();
+    let read = if args.snapshot.is_some() {
+        input.read_line(&mut text)
+    } else {
+        input.read_to_string(&mut text)
+    };
+    read.map_err(|cause| HarnessError::NoPlan { cause })?;
     let spec = RunSpec::from(Arc::new(Plan::parse("standard input", &text, probes)?));
     // Trace lines cost time and memory, and only a report needs them.
     let keep = if args.report.is_some() { Keep::Everything } else { Keep::Nothing };
@@ -97,15 +107,27 @@ pub fn run(args: &RunArgs, probes: &[&str], choose: Choose<'_>) -> Result<u8, Ha
     let watchdog = if let Some((at_ns, request)) = args.gdb_from.zip(args.request.clone()) {
         mettle_debugger::serve_gdb(at_ns, request, mettle_sweep::child::announce);
         Watchdog::idle(trace.clone())
+    } else if args.snapshot.is_some() {
+        // Its thread could hold a lock during a fork.
+        Watchdog::idle(trace.clone())
     } else {
         Watchdog::start(trace.clone(), args.seconds)
     };
-    let answer = match run_and_check(&spec, args, choose, trace, &watchdog) {
-        Ok(answer) => answer,
-        Err(error) => ChildResult::Harness { reason: error.to_string(), trace: Vec::new() },
-    };
-    send_result(&answer).map_err(|cause| HarnessError::AnswerUnwritten { cause })?;
+    answer(run_and_check(&spec, args, choose, trace, &watchdog))
+}
+
+fn answer(result: Result<ChildResult, HarnessError>) -> Result<u8, HarnessError> {
+    let failed =
+        |error: HarnessError| ChildResult::Harness { reason: error.to_string(), trace: Vec::new() };
+    send_result(&result.unwrap_or_else(failed))
+        .map_err(|cause| HarnessError::AnswerUnwritten { cause })?;
     Ok(0)
+}
+
+/// Ends a snapshot or its copy, which has no main thread to return to.
+#[cfg(madsim)]
+pub(super) fn exit_now() -> ! {
+    signal_hook::low_level::exit(0)
 }
 
 /// Rejects a plan whose operations this build does not have.
@@ -127,26 +149,56 @@ fn run_and_check(
 ) -> Result<ChildResult, HarnessError> {
     require_runnable(spec)?;
     let subject = choose()?;
-    let target = &*subject.target;
-    let not_checked = target.admit(spec)?;
+    let not_checked = subject.target.admit(spec)?;
     let options = Options {
         log: args.log.clone(),
         is_reported: args.tape || args.report.is_some(),
         fork: args.fork,
+        snapshot: args.snapshot,
         export: args.export.clone(),
         core: args.request.clone(),
         ..Options::new(subject.clone(), trace)
     };
+    let checking = Checking { spec: spec.clone(), args: args.clone(), subject, not_checked };
     #[cfg(madsim)]
-    let (mut outcome, ledger, programs) = super::thread::simulate_and_describe(spec, options);
+    let (outcome, ledger, programs) = {
+        let conclude =
+            args.snapshot.map(|_| checking.clone()).map(|checking| -> Box<dyn FnOnce(_) + Send> {
+                Box::new(move |(outcome, ledger, programs): super::thread::Simulated| {
+                    let _ = answer(check(&checking, outcome, &ledger, &programs));
+                    exit_now()
+                })
+            });
+        super::thread::simulate_and_describe(spec, options, conclude)
+    };
     #[cfg(not(madsim))]
-    let (mut outcome, ledger) = super::on_real_servers(spec, options, args.report.as_deref())?;
+    let (outcome, ledger) = super::on_real_servers(spec, options, args.report.as_deref())?;
     #[cfg(not(madsim))]
-    let programs = "";
-    for (place, what) in not_checked.into_iter().enumerate() {
-        ledger.model().not_checked_for(if place == 0 { u64::MAX } else { 0 }, what.to_owned());
-    }
+    let programs = String::new();
     watchdog.ended()?;
+    check(&checking, outcome, &ledger, &programs)
+}
+
+/// What the check of a run needs besides its outcome.
+#[derive(Clone)]
+struct Checking {
+    spec: RunSpec,
+    args: RunArgs,
+    subject: Subject,
+    /// The checks that the target does not allow.
+    not_checked: Vec<&'static str>,
+}
+
+fn check(
+    Checking { spec, args, subject, not_checked }: &Checking,
+    mut outcome: Outcome,
+    ledger: &FaultLedger,
+    programs: &str,
+) -> Result<ChildResult, HarnessError> {
+    let target = &*subject.target;
+    for (place, what) in not_checked.iter().enumerate() {
+        ledger.model().not_checked_for(if place == 0 { u64::MAX } else { 0 }, (*what).to_owned());
+    }
     mettle_debugger::gdb_result()
         .map_err(|reason| HarnessError::InChild { reason, trace: Vec::new() })?;
     if let Some(error) = outcome.harness.take() {
@@ -179,7 +231,7 @@ fn run_and_check(
         }
     }
     let context = verdict::context(spec, &outcome, &history.records, ledger.model(), target);
-    let (context, ledger, known) = (context.as_ref(), &ledger, args.known.as_ref());
+    let (context, known) = (context.as_ref(), args.known.as_ref());
     let run =
         Finished { spec, target, outcome: &outcome, history: &history, ledger, context, known };
     let (verdict, placed) = verdict::check(run, args.steps)?;
@@ -210,7 +262,7 @@ fn report_crash(report: &Path, timeline: &Timeline, verdict: &Verdict) {
 }
 
 /// Writes the result to the parent as one line of JSON.
-fn send_result(answer: &ChildResult) -> std::io::Result<()> {
+pub(super) fn send_result(answer: &ChildResult) -> std::io::Result<()> {
     let line = serde_json::to_string(answer)?;
     let mut out = std::io::stdout().lock();
     writeln!(out, "{line}")?;

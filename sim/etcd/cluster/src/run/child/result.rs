@@ -18,6 +18,13 @@ pub enum ChildResult {
         /// The state of the cluster at that point, formatted for a terminal.
         page: String,
     },
+    /// The run has become a snapshot.
+    Snapshot {
+        /// The simulated time that it has reached (ns).
+        at_ns: u64,
+        /// The memory that it uses.
+        bytes: u64,
+    },
     /// The harness itself failed, so the run says nothing about the cluster.
     Harness {
         /// The error message.
