@@ -8,7 +8,7 @@ use mettle_plans::planner::{failed_syncs, is_written, rule_of, step_of};
 use mettle_probes::hook::Kind;
 use mettle_scenarios::fault::{DiskFault, Fault, Group, Link, ProcessFault, Target, Trigger};
 use mettle_scenarios::names::RoleTarget;
-use mettle_scenarios::plan::{Focus, PlannedFault};
+use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::settings::{Floor, TornFiles};
 use mettle_scenarios::tape::{Step, StepName, StepPurpose, Tape};
 use mettle_scenarios::{Loader, Plan, Scenario};
@@ -62,9 +62,7 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System, share: Share
         draw_role_target(&mut plan, scenario, system, target);
     }
     let draws_faults = planned_actions::draw(&mut plan, system) || scenario.swarm.is_some();
-    if share.focus == Some(Focus::Short) {
-        portfolio::compress(&mut plan);
-    }
+    portfolio::compress(&mut plan);
     let busy_ns = plan.duration_ns;
     let is_quiet_first = is_quiet_first(share.long_faults, scenario, system);
     let has_quiet_period =

@@ -3,6 +3,7 @@
 //! A full run checks everything, but spends most of its time booting and idling. Each of the others looks for one kind
 //! of bug, ends with its faults, and continues from a boot that it shares with its neighbours.
 
+use mettle_plans::planner::{compress_faults, heal_by};
 use mettle_scenarios::plan::{Boot, Focus};
 use mettle_scenarios::settings::DiskSettings;
 use mettle_scenarios::time::SECOND;
@@ -97,10 +98,16 @@ pub(crate) fn share_boot(plan: &mut Plan, of: Plan) {
     plan.traffic.deadline_ns = of.traffic.deadline_ns;
 }
 
-/// Moves a plan's faults closer together, and shortens them alike.
+/// Moves the faults of a short or held-thread run closer together, and shortens them alike.
 pub(crate) fn compress(plan: &mut Plan) {
-    let factor = (plan.duration_ns / SHORT_NS_MIN).clamp(1, COMPRESSION_MAX);
-    mettle_plans::planner::compress_faults(plan, factor);
+    let Some(focus @ (Focus::Short | Focus::HeldThreads)) = plan.focus else { return };
+    let whole_ns = plan.duration_ns;
+    compress_faults(plan, (whole_ns / SHORT_NS_MIN).clamp(1, COMPRESSION_MAX));
+    // A race needs requests that are being served, so the traffic goes on without faults.
+    if focus == Focus::HeldThreads {
+        heal_by(plan, plan.duration_ns);
+        plan.duration_ns = whole_ns;
+    }
 }
 
 /// Returns the name under which a verdict counts a kind of run, and what such a run does not check.

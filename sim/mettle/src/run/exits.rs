@@ -1,5 +1,7 @@
 //! Checks that no process panics, and that each exit reports a fault that its own process has met.
 
+use std::collections::BTreeMap;
+
 use mettle_sweep::known::fatal_clause;
 use std::backtrace::Backtrace;
 use std::sync::Arc;
@@ -46,8 +48,8 @@ pub(super) struct Process {
     output: Output,
     /// When it printed a panic that is no finding yet (ns).
     unreported_panic_ns: Option<u64>,
-    /// How many errors each planned disk fault had returned to the node before this process.
-    earlier_errors: Vec<u64>,
+    /// How many errors each planned disk fault had returned to the node before this process, by its id.
+    earlier_errors: BTreeMap<u32, u64>,
     /// When a `buggify!` in it last returned true (ns).
     pub(super) buggified_ns: Option<u64>,
     /// Whether the disk has failed its system call `open`.
@@ -196,10 +198,11 @@ impl Run {
         let (is_full, is_damaged) = (has(&[NoSpace]), has(&[ReadDamage, Inconsistent, Wiped]));
         let process = &state.nodes[&member].process;
         // A program may find its disk full without a failed call.
-        let mut errors = self.disk_errors(member).into_iter().zip(&process.earlier_errors);
+        let mut errors = self.disk_errors(member).into_iter();
+        let before = |id| process.earlier_errors.get(&id).copied().unwrap_or(0);
         let disk_error = reported_disk_error(message).filter(|excuse| {
             is_full && excuse.name == EXIT_NO_SPACE.name
-                || errors.any(|((error, now), before)| *before < now && error.causes(excuse))
+                || errors.any(|(id, error, now)| before(id) < now && error.causes(excuse))
         });
         let is_buggified = process.buggified_ns.is_some_and(|at_ns| {
             self.system.is_engine() || now_ns <= at_ns + self.system.rules.recovery_ns
@@ -216,17 +219,18 @@ impl Run {
         })
     }
 
-    /// Returns the error of each planned disk fault, and how often the node has received it.
-    fn disk_errors(&self, member: Member) -> Vec<(DiskError, u64)> {
+    /// Returns the id and the error of each planned disk fault, and how often the node has received it.
+    fn disk_errors(&self, member: Member) -> Vec<(u32, DiskError, u64)> {
         let faults = self.plan.faults.iter().filter(|it| matches!(it.fault, Fault::Disk(_)));
         let count = |id| self.world.disk.effect_on(member, FaultId(id)).errors;
-        faults.map(|it| (DiskError::of(&it.fault), count(it.id))).collect()
+        faults.map(|it| (it.id, DiskError::of(&it.fault), count(it.id))).collect()
     }
 
     /// Begins the record of a node's next process.
     pub(super) fn begin_process(&self, state: &mut State, member: Member) {
         self.report_panic(state, member);
-        let earlier_errors = self.disk_errors(member).into_iter().map(|it| it.1).collect();
+        let earlier_errors =
+            self.disk_errors(member).into_iter().map(|(id, _, count)| (id, count)).collect();
         state.node(member).process = Process { earlier_errors, ..Process::default() };
     }
 

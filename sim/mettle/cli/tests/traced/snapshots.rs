@@ -155,3 +155,24 @@ fn a_replay_stops_at_an_operation_and_runs_a_command_on_its_node() {
     );
     assert!(replay("#99999", "true").1.contains("has no operation #99999"));
 }
+
+#[test(needs(PTRACE))]
+fn a_fault_explains_the_exit_of_a_process_that_began_before_the_plan_was_known() {
+    let script = "[[script]]\nphase = 'final'\ncommand = ['true']";
+    let fault = "[[fault]]\nkind = 'sync_error'\nat = '500ms'";
+    let project = Project::new("first-process", "faults = []", &[TABLES[0], script, fault]);
+    project.compile(
+        r#"
+        #include <fcntl.h>
+        #include <stdio.h>
+        #include <unistd.h>
+        int main(void) {
+            int file = open("log", O_CREAT | O_WRONLY, 0644);
+            dprintf(1, "up\n");
+            do usleep(100000); while (write(file, "x", 1) == 1 && !fsync(file));
+            perror("fatal");
+            return 1;
+        }"#,
+    );
+    project.prints("run s.toml", 0, &["exit_eio ×1"]);
+}
