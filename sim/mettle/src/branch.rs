@@ -7,16 +7,18 @@
 mod server;
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
+use mettle_libc::RealTimeLimit;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::{DiskSettings, Traffic};
+use mettle_sweep::child::NOTICE;
 use mettle_world::stream::{LateSeeds, Streams};
 
 use crate::holds;
 use crate::job::{Job, SnapshotAt};
 use crate::script::Phase;
 use crate::system::System;
-pub(crate) use server::usage;
 
 static JOB: Mutex<Option<Arc<Job>>> = Mutex::new(None);
 static LATE_SEEDS: LateSeeds = LateSeeds::none();
@@ -84,4 +86,15 @@ pub(crate) fn end_boot() -> Arc<Job> {
         LATE_SEEDS.end_boot(job.plan.seed);
     }
     job
+}
+
+/// Returns the limit of real time for a job, which each copy of a snapshot sets again.
+pub(crate) fn real_time_limit(job: &Job) -> RealTimeLimit {
+    let remedy = if job.rules.settings.is_some() {
+        "`--max-run-seconds` raises the limit"
+    } else {
+        "`.real_time_limit()` raises the limit"
+    };
+    let prefix = format!("{NOTICE}seed {} is slow: ", job.plan.seed);
+    RealTimeLimit { limit: Duration::from_nanos(job.rules.real_time_limit_ns()), prefix, remedy }
 }

@@ -201,7 +201,11 @@ pub(crate) enum JobResult {
 
 /// Prints the child's answer. Returns whether that has worked.
 pub(crate) fn answer(result: JobResult) -> bool {
-    let (cpu, peak_kib) = crate::branch::usage();
+    #[cfg(target_arch = "x86_64")]
+    let (cpu, peak_kib) = mettle_libc::usage();
+    // Only a copy needs them.
+    #[cfg(not(target_arch = "x86_64"))]
+    let (cpu, peak_kib) = (Duration::ZERO, 0_u64);
     let cost = Cost {
         cpu_seconds: cpu.as_secs_f64(),
         peak_mb: peak_kib as f64 / 1024.0,

@@ -8,9 +8,9 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use crate::backend::busy::{Label, Samples};
-use crate::backend::{self, locked, traced};
+use crate::backend::{self, Message, SUPERVISOR_BATON, locked, traced};
 use crate::outcome::Escape;
-use crate::raw::{self, Baton};
+use crate::raw;
 
 /// How often a stuck thread is asked for its stack.
 const STACK_SAMPLES: u32 = 2000;
@@ -30,21 +30,6 @@ pub struct RealTimeLimit {
 }
 
 static LIMIT: Mutex<Option<RealTimeLimit>> = Mutex::new(None);
-/// The supervisor waits for it while the process is a snapshot.
-pub(crate) static BATON: Baton = Baton::new();
-
-/// What the run tells its supervisor.
-pub(crate) enum Message {
-    Ended(Result<(), Escape>),
-    /// Wait for [`BATON`], and then begin to count the time again.
-    #[cfg_attr(not(target_arch = "x86_64"), allow(dead_code, reason = "no simulation is copied"))]
-    Park,
-}
-
-#[cfg(target_arch = "x86_64")]
-pub(crate) fn park() {
-    backend::tell_supervisor(Message::Park);
-}
 
 impl RealTimeLimit {
     /// Applies the limit to this process's run, which must not have begun, or must be a new copy.
@@ -67,7 +52,7 @@ pub(crate) fn supervise(ended: &Ended, period: Duration) -> Result<(), Escape> {
             Ok(busy) => busy,
             Err(Message::Ended(result)) => return result,
             Err(Message::Park) => {
-                BATON.wait();
+                SUPERVISOR_BATON.wait();
                 (waited, periods) = (Duration::ZERO, 0);
                 continue;
             }

@@ -7,8 +7,6 @@ use mettle_sweep::snapshot::{await_children, await_socket, make_standard, own_ch
 
 use crate::job::{Job, JobResult, Output, answer, read_part};
 
-pub(crate) use mettle_libc::usage;
-
 /// Returns only in a copy, which then has another job.
 pub(super) fn serve() {
     let bytes_max = super::job().snapshot.expect("the job asks for a snapshot").bytes_max;
@@ -44,7 +42,7 @@ fn await_copy(mut snapshot: Snapshot) -> io::Result<Unfinished> {
 
 fn become_copy(copy: Unfinished) -> io::Result<()> {
     let job = Job::read(&mut own_channel()?).map_err(io::Error::other)?;
-    crate::run::real_time_limit(&job).set();
+    super::real_time_limit(&job).set();
     copy.finish()?;
     super::adopt(job);
     Ok(())

@@ -1,14 +1,8 @@
 //! Stands in for snapshots on an architecture that has none.
 
-use std::time::Duration;
-
 use crate::job::{JobResult, answer};
 
 pub(super) fn serve() {
     answer(JobResult::NoSnapshot("that needs x86-64".to_owned()));
     mettle_libc::exit_now(0);
-}
-
-pub(crate) fn usage() -> (Duration, u64) {
-    (Duration::ZERO, 0)
 }

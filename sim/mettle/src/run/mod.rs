@@ -59,11 +59,11 @@ mod triggers;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use mettle_libc::{Config, Escape, LogLine, RealTimeLimit, Totals, World};
+use mettle_libc::{Config, Escape, LogLine, Totals, World};
 use mettle_plans::fault_budget::FaultBudget;
 use mettle_plans::inject::config::{disk_config, net_config, place_in_regions, writeback};
 use mettle_scenarios::Plan;
-use mettle_sweep::child::{NOTICE, announce};
+use mettle_sweep::child::announce;
 use mettle_world::member::Member;
 
 use mettle_world::trace::Trace;
@@ -140,21 +140,11 @@ pub(crate) fn simulate(job: &Job, system: &System, trace: Trace) -> Result<Ended
         (Some(request), Some(at_ns)) if request.is_for_gdb() => {
             mettle_debugger::serve_gdb(at_ns, request.clone(), announce);
         }
-        _ => real_time_limit(job).set(),
+        _ => branch::real_time_limit(job).set(),
     }
     let (totals, log) = World::run(config, STALL_TIMEOUT, main)?;
     let state = std::mem::take(&mut *state.lock().unwrap_or_else(PoisonError::into_inner));
     Ok(Ended { state, totals, log })
-}
-
-pub(crate) fn real_time_limit(job: &Job) -> RealTimeLimit {
-    let remedy = if job.rules.settings.is_some() {
-        "`--max-run-seconds` raises the limit"
-    } else {
-        "`.real_time_limit()` raises the limit"
-    };
-    let prefix = format!("{NOTICE}seed {} is slow: ", job.plan.seed);
-    RealTimeLimit { limit: Duration::from_nanos(job.rules.real_time_limit_ns()), prefix, remedy }
 }
 
 impl Run {

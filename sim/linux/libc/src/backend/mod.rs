@@ -37,8 +37,7 @@ use mettle_world::net::NetHandle;
 
 use crate::config::Config;
 use crate::outcome::Escape;
-use crate::raw::{self, Handlers, PanicHandlers};
-use crate::supervisor::Message;
+use crate::raw::{self, Baton, Handlers, PanicHandlers};
 pub(crate) use scheduler::now_ns;
 
 /// The thread that runs the harness's tasks.
@@ -47,6 +46,17 @@ const HARNESS: ThreadId = 0;
 static KERNEL: OnceLock<Arc<KernelLock>> = OnceLock::new();
 /// Receives the result of the run. The first one counts.
 static END: OnceLock<mpsc::Sender<Message>> = OnceLock::new();
+
+/// The supervisor waits for it while the process is a snapshot.
+pub(crate) static SUPERVISOR_BATON: Baton = Baton::new();
+
+/// What the run tells its supervisor.
+pub(crate) enum Message {
+    Ended(Result<(), Escape>),
+    /// Wait for [`SUPERVISOR_BATON`], and then begin to count the time again.
+    #[cfg_attr(not(target_arch = "x86_64"), allow(dead_code, reason = "no simulation is copied"))]
+    Park,
+}
 
 /// The real paths that every process may read.
 static READABLE: OnceLock<Vec<PathBuf>> = OnceLock::new();
@@ -104,7 +114,7 @@ pub(crate) fn end(result: Result<(), Escape>) -> ! {
     raw::die()
 }
 
-pub(crate) fn tell_supervisor(message: Message) {
+fn tell_supervisor(message: Message) {
     // The receiver is gone only if the run has already ended.
     let _ = END.get().expect("a world exists").send(message);
 }

@@ -6,9 +6,8 @@ use std::sync::atomic::Ordering;
 use mettle_exec::{Copies, Originals};
 
 use super::{CALLER, CALLING_THREAD, on_tracer};
-use crate::backend::threads;
+use crate::backend::{Message, SUPERVISOR_BATON, tell_supervisor, threads};
 use crate::raw::{self, Baton};
-use crate::supervisor;
 
 /// A simulation that stands still for good, so that copies of it can continue.
 pub struct Snapshot {
@@ -36,8 +35,8 @@ pub fn take_snapshot(bytes_max: u64, serve: impl FnOnce(io::Result<Snapshot>) + 
         let caller = CALLING_THREAD.load(Ordering::Relaxed);
         let mut batons = threads::batons_except(caller);
         batons.push(&CALLER);
-        supervisor::park();
-        while !batons.iter().chain([&&supervisor::BATON]).all(|baton| baton.is_parked()) {
+        tell_supervisor(Message::Park);
+        while !batons.iter().chain([&&SUPERVISOR_BATON]).all(|baton| baton.is_parked()) {
             std::thread::yield_now();
         }
         let guests = raw::check_revival()
@@ -87,8 +86,8 @@ impl Unfinished {
         let Unfinished(Snapshot { guests, batons }, copies) = self;
         guests.adopt(copies).map_err(io::Error::other)?;
         batons.iter().try_for_each(|baton| baton.revive(true))?;
-        supervisor::BATON.revive(false)?;
-        supervisor::BATON.pass();
+        SUPERVISOR_BATON.revive(false)?;
+        SUPERVISOR_BATON.pass();
         Ok(())
     }
 }
