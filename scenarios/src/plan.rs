@@ -52,10 +52,10 @@ pub struct Plan {
     pub title: String,
     /// The seed of every random stream in the run.
     pub seed: u64,
-    /// The boot that the run shares with those of other seeds. Only a system file's plan has one.
+    /// The boot that the run shares with those of other seeds. A plan for etcd's API has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boot: Option<Boot>,
-    /// What the run looks for, unless it is a full one. Only a system file's plan has one.
+    /// What the run looks for, unless it is a full one. A plan for etcd's API has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub focus: Option<Focus>,
     /// The number of members, from 1 to 7. They are named `m1`, `m2`, ….

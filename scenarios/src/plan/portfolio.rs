@@ -22,4 +22,6 @@ pub enum Focus {
     LongFaults,
     /// Threads that are held at random places.
     HeldThreads,
+    /// What lies beyond something new that an earlier run has reached.
+    Continuation,
 }

@@ -187,6 +187,11 @@ impl Contents {
         Ok(())
     }
 
+    /// Describes the first difference of a copy of the keys.
+    pub(crate) fn key_difference(&self, copy: &[KeyValue]) -> Option<String> {
+        first("a key", copy, &self.keys)
+    }
+
     pub(crate) fn value(&self, key: &str) -> Option<&[u8]> {
         self.keys.iter().find(|it| it.key == key).map(|it| &it.value[..])
     }

@@ -47,10 +47,14 @@ macro_rules! rpcs {
 rpcs! {
     pb::kv_client::KvClient<Converted> {
         range(pb::RangeRequest) -> pb::RangeResponse;
+        put(pb::PutRequest) -> pb::PutResponse;
+        delete_range(pb::DeleteRangeRequest) -> pb::DeleteRangeResponse;
         compact(pb::CompactionRequest) -> pb::CompactionResponse;
     }
     pb::lease_client::LeaseClient<Converted> {
         lease_grant(pb::LeaseGrantRequest) -> pb::LeaseGrantResponse;
+        lease_revoke(pb::LeaseRevokeRequest) -> pb::LeaseRevokeResponse;
+        lease_keep_alive(UnboundedReceiverStream<pb::LeaseKeepAliveRequest>) -> Streaming<pb::LeaseKeepAliveResponse>;
         lease_time_to_live(pb::LeaseTimeToLiveRequest) -> pb::LeaseTimeToLiveResponse;
         lease_leases(pb::LeaseLeasesRequest) -> pb::LeaseLeasesResponse;
     }

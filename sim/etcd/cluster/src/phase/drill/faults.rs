@@ -19,7 +19,7 @@ use mettle_world::net::LinkFault;
 use mettle_world::stream::{FaultId, Stream};
 
 use super::process::{POLL_NS, Stop};
-use super::writes::MARKER;
+use super::writes::{MARKER, delete};
 use super::{Drill, MACHINES, Outcome};
 use crate::context::RunContext;
 
@@ -66,16 +66,11 @@ fn lock(traps: &Mutex<Traps>) -> MutexGuard<'_, Traps> {
     traps.lock().expect("no holder panics")
 }
 
-fn cut_off(environment: &Environment, peers: &[Member]) {
+fn cut_off(environment: &Environment, peers: &[Member], fault: LinkFault) {
     for &peer in peers {
         for other in MACHINES.map(Member::of).filter(|other| !peers.contains(other)) {
             for (from, to) in [(peer, other), (other, peer)] {
-                environment.net.inject(
-                    ISOLATION,
-                    Host::Member(from),
-                    Host::Member(to),
-                    LinkFault::Cut,
-                );
+                environment.net.inject(ISOLATION, Host::Member(from), Host::Member(to), fault);
             }
         }
     }
@@ -110,7 +105,7 @@ impl Faults {
                 && departure.awaited.remove(&member)
                 && departure.awaited.is_empty()
             {
-                cut_off(&environment, &departure.peers);
+                cut_off(&environment, &departure.peers, LinkFault::Cut);
             }
             match traps.crashes.get_mut(&member) {
                 None => return,
@@ -161,6 +156,36 @@ impl Faults {
 }
 
 impl Drill {
+    /// Breaks the links between a member and its peers. Its clients still reach it.
+    pub(super) fn isolate(&mut self, member: Member, fault: LinkFault) {
+        self.step(format!("cut {member} off"));
+        cut_off(&self.run.environment, &[member], fault);
+    }
+
+    pub(super) fn reconnect(&mut self) {
+        self.step("repair the network".to_owned());
+        self.run.environment.net.heal(ISOLATION);
+    }
+
+    /// Makes a member the leader, cuts it off, and gives its log a tail that no peer has. Those entries change no key,
+    /// so it does not matter whether they are ever committed.
+    pub(super) async fn diverge(&mut self, member: Member) -> Outcome {
+        self.step(format!("let {member} lead, and append entries that reach no peer"));
+        let status = self.served(member, self.at(member).call(pb::StatusRequest {})).await?;
+        let transfer =
+            pb::MoveLeaderRequest { target_id: status.header.unwrap_or_default().member_id };
+        for at in self.others(member) {
+            // Only the leader accepts it.
+            self.within(2 * self.election_ns, self.at(at).call(transfer)).await.ok();
+        }
+        self.pause(self.election_ns / 2).await;
+        self.isolate(member, LinkFault::Cut);
+        let writes =
+            (0..self.faults.pick(&[3, 40, 90])).map(|_| self.at(member).call(delete("absent")));
+        self.operator.client.within(self.election_ns / 2, join_all(writes)).await;
+        Ok(())
+    }
+
     /// Starts all members. Once the `damaged` ones know of their loss, their peers go away and they restart. They have no
     /// excuse for serving without a write then.
     pub(super) async fn start_and_interrupt(&mut self, damaged: &[Member]) -> Outcome {
@@ -201,8 +226,7 @@ impl Drill {
         }
         self.pause(5 * self.election_ns).await;
         let outcome = self.check_none_lacks_a_write().await;
-        self.step("repair the network".to_owned());
-        self.run.environment.net.heal(ISOLATION);
+        self.reconnect();
         // The sole founder knows of no peer if it has lost its state and its list, and nobody dials it.
         if let [(founder, _)] = self.founding.cluster[..] {
             self.pause(2 * self.election_ns).await;

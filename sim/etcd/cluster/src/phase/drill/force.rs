@@ -22,6 +22,24 @@ impl Drill {
         let member = self.pick_node(|it| it.role == Role::Data);
         self.rearm(member).await?;
         let loses_wal = self.one_in(4);
+        self.force_at(member, loses_wal).await
+    }
+
+    /// The same for a deposed leader, whose log is longer than those that have the newest writes.
+    pub(super) async fn force_deposed(&mut self) -> Outcome {
+        let member = self.pick_node(Node::is_data_voter);
+        self.rearm(member).await?;
+        if self.can_spare(&[member]) {
+            self.diverge(member).await?;
+            self.stop_by(member, Stop::Kill).await;
+            self.pause(4 * self.election_ns).await;
+            self.reconnect();
+            self.write_without(member).await?;
+        }
+        self.force_at(member, false).await
+    }
+
+    async fn force_at(&mut self, member: Member, loses_wal: bool) -> Outcome {
         if loses_wal {
             // With a state that was never flushed, the directory would count as empty.
             self.stop_by(member, Stop::Graceful).await;

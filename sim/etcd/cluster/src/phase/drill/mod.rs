@@ -6,13 +6,17 @@
 //! whole cluster, so nothing stays excused.
 
 mod advice;
+mod background;
 mod backups;
+mod batches;
 mod calls;
 mod damage;
 mod draws;
 mod faults;
+mod followers;
 mod force;
 mod membership;
+mod parked;
 mod process;
 mod remedies;
 mod reuse;
@@ -97,6 +101,7 @@ struct Drill {
     repairing: BTreeSet<Member>,
     /// The steps of this incident.
     steps: Vec<String>,
+    followers: Option<followers::Followers>,
     transcript: Writer,
     is_cancelled: Rc<Cell<bool>>,
     /// Whether a member has been removed or forced out. A restore can give its id out again.
@@ -147,7 +152,8 @@ async fn run_all(run: &RunContext) {
             );
         }
         // The cleanup is not among the events that led to a violation.
-        drill.is_over = true;
+        (drill.is_over, drill.followers) = (true, None);
+        drill.reconnect();
         drill.discard(&drill.all()).await;
         drill.transcript.end();
         run.model().annotate(
@@ -200,6 +206,7 @@ impl Drill {
             misplaced: None,
             repairing: BTreeSet::new(),
             steps: Vec::new(),
+            followers: None,
             transcript: run.transcript(),
             is_cancelled: Rc::default(),
             has_removed_an_id: false,
@@ -236,6 +243,9 @@ impl Drill {
     }
 
     async fn draw_incidents(&mut self) -> Outcome {
+        if self.one_in(4) {
+            Box::pin(self.incident("attach")).await?;
+        }
         for _ in 0..INCIDENTS {
             self.settle().await?;
             while self.situation.voters() < 3 && self.all().len() < MEMBERS_MAX && !self.one_in(4) {
@@ -243,19 +253,22 @@ impl Drill {
             }
             // Only a sole founder can be wiped or restored alone with its cluster's id.
             let has_grown = self.founding.cluster.len() == 1 && self.situation.voters() > 2;
-            let name = match self.stream.below(if has_grown { 29 } else { 24 }) {
+            let name = match self.stream.below(if has_grown { 34 } else { 29 }) {
                 0..5 => "damage",
                 5..8 => "restore",
                 8..10 => "force",
                 10..12 => "add",
                 12..14 => "remove",
                 14..16 => "relocate",
-                16..18 | 24.. => "separate",
+                16..18 | 29.. => "separate",
                 18 => "roll_back",
                 19 => "misplace",
                 20 | 21 => "force_by_mistake",
                 22 => "force_all",
                 23 => "reuse",
+                24 | 25 => "park",
+                26 => "disturb",
+                27 | 28 => "force_deposed",
             };
             Box::pin(self.incident(name)).await?;
         }
@@ -263,14 +276,18 @@ impl Drill {
             self.settle().await?;
             Box::pin(self.incident("outlive")).await?;
         }
-        self.write().await
+        self.write().await?;
+        self.check_followers().await
     }
 
     /// Writes between two incidents.
     async fn settle(&mut self) -> Outcome {
         self.write().await?;
         // An old copy may serve until a peer has rejected it.
-        if self.repairing.is_empty() { Ok(()) } else { self.verify().await }
+        if !self.repairing.is_empty() {
+            self.verify().await?;
+        }
+        self.check_followers().await
     }
 
     async fn incident(&mut self, name: &'static str) -> Outcome {
@@ -287,6 +304,13 @@ impl Drill {
             "force" => self.force().await,
             "force_by_mistake" => self.force_by_mistake().await,
             "force_all" => self.force_all().await,
+            "force_deposed" => self.force_deposed().await,
+            "attach" => {
+                self.attach();
+                Ok(())
+            }
+            "park" => self.park().await,
+            "disturb" => self.disturb().await,
             "reuse" => self.reuse().await,
             "add" | "grow" => self.add().await,
             "remove" => self.remove().await,

@@ -25,7 +25,7 @@ pub(super) const MARKER: &str = "marker";
 pub(super) const CHECKPOINT: std::time::Duration = std::time::Duration::from_secs(4);
 
 /// Longer than the server's own timeout, so that no write is left in flight (ns).
-const CALL_NS: u64 = 10 * SECOND;
+pub(super) const CALL_NS: u64 = 10 * SECOND;
 
 impl Drill {
     /// Writes through a drawn member of a cluster that serves.
@@ -46,17 +46,7 @@ impl Drill {
         {
             self.within(CALL_NS, add_users(self.at(at), &mut stream)).await.ok();
         }
-        let alarms = self.contents[&history].alarms.clone();
-        let mark = async |at: Endpoint<'_>| {
-            for raised in &alarms {
-                at.call(alarm(AlarmAction::Deactivate, raised.member_id)).await?;
-            }
-            let put = build::put(MARKER.into(), format!("written at {now_ns}").into());
-            at.write(Request::Put(put)).await
-        };
-        let mark = async |drill: &Drill| drill.within(CALL_NS, mark(drill.at(at))).await;
-        let mut header =
-            self.retry(MUST_SERVE, at, &format!("{at} accepts no write"), mark).await?;
+        let mut header = self.mark(at, now_ns).await?;
         // Some of these are invalid. Only their effect matters.
         for _ in 0..stream.between(1, 5) {
             let changed = change(self.at(at), header, &mut stream);
@@ -67,6 +57,20 @@ impl Drill {
         let contents = self.read(at).await?;
         self.contents.insert(history, contents);
         Ok(())
+    }
+
+    /// Ends all alarms, and gives the marker a value that names this time.
+    pub(super) async fn mark(&mut self, at: Member, now_ns: u64) -> Outcome<Header> {
+        let alarms = self.contents[&self.situation.nodes[&at].history].alarms.clone();
+        let mark = async |at: Endpoint<'_>| {
+            for raised in &alarms {
+                at.call(alarm(AlarmAction::Deactivate, raised.member_id)).await?;
+            }
+            let put = build::put(MARKER.into(), format!("written at {now_ns}").into());
+            at.write(Request::Put(put)).await
+        };
+        let mark = async |drill: &Drill| drill.within(CALL_NS, mark(drill.at(at))).await;
+        self.retry(MUST_SERVE, at, &format!("{at} accepts no write"), mark).await
     }
 }
 
@@ -121,4 +125,21 @@ async fn add_users(at: Endpoint<'_>, stream: &mut Stream) -> Result<(), Status> 
         at.call(pb::AuthEnableRequest {}).await?;
     }
     Ok(())
+}
+
+pub(super) fn put(key: &str, lease: i64) -> pb::PutRequest {
+    pb::PutRequest {
+        key: key.to_owned().into(),
+        value: key.to_owned().into(),
+        lease,
+        ..Default::default()
+    }
+}
+
+pub(super) fn delete(key: impl Into<bytes::Bytes>) -> pb::DeleteRangeRequest {
+    pb::DeleteRangeRequest { key: key.into(), ..Default::default() }
+}
+
+pub(super) fn get(key: &str) -> pb::RangeRequest {
+    pb::RangeRequest { key: key.to_owned().into(), ..Default::default() }
 }
