@@ -1,6 +1,7 @@
-//! `cargo ci coverage`: measures which lines of the server the swarms reach.
+//! `cargo ci coverage`: measures which lines of the server the portfolio reaches, and lists the worst gaps.
 #![allow(clippy::print_stdout, reason = "command-line output")]
 
+mod gaps;
 mod page;
 
 use std::collections::BTreeMap;
@@ -18,11 +19,11 @@ use crate::tools::llvm;
 /// The arguments of `cargo ci coverage`.
 #[derive(Args)]
 pub(crate) struct CoverageArgs {
-    /// The seeds to run with each scenario
-    #[arg(long, value_name = "A..B", default_value = "0..20")]
+    /// The seeds to run
+    #[arg(long, value_name = "A..B", default_value = "0..2000")]
     seeds: String,
-    /// Scenarios, or directories of scenarios
-    #[arg(value_name = "SCENARIO", default_value = "swarm")]
+    /// Scenarios, or directories of scenarios [default: the portfolio]
+    #[arg(value_name = "SCENARIO")]
     scenarios: Vec<String>,
 }
 
@@ -53,11 +54,21 @@ pub(crate) fn run(root: &Path, args: &CoverageArgs) -> Result<(), String> {
     let mut export = Command::new(cov);
     export.args(["export", "--format=lcov", "--skip-functions", "--instr-profile"]);
     let files = read(root, &output(export.args([&profile, &program]))?)?;
-    let title = format!("{} with seeds {}", args.scenarios.join(", "), args.seeds);
+    let subject = if args.scenarios.is_empty() {
+        "the portfolio".to_owned()
+    } else {
+        args.scenarios.join(", ")
+    };
+    let title = format!("{subject} with seeds {}", args.seeds);
     let path = directory.join("index.html");
     std::fs::write(&path, page::html(&title, &files))
         .map_err(|cause| format!("cannot write {}: {cause}", path.display()))?;
-    anstream::println!("\n{}\npage: {}", page::table(&files), path.display());
+    anstream::println!(
+        "\n{}\n{}\npage: {}",
+        page::table(&files),
+        gaps::table(&files),
+        path.display()
+    );
     swept.success().then_some(()).ok_or_else(|| "the sweep did not pass".to_owned())
 }
 
