@@ -7,7 +7,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use mettle_checker::display::cut;
+use mettle_checker::display::{cut, printable};
 use mettle_scenarios::time::SECOND;
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +43,18 @@ impl Shapes {
         let shapes: BTreeSet<String> = parse(log).map(|line| shape(&line.text)).collect();
         Shapes(shapes.into_iter().take(SHAPES_MAX).collect())
     }
+}
+
+/// Returns when each shape first occurs among lines of output, which come with their times (ns).
+pub fn first_times<'a>(lines: impl Iterator<Item = (u64, &'a str)>) -> BTreeMap<String, u64> {
+    let mut times = BTreeMap::new();
+    for (at_ns, line) in lines {
+        let shape = shape(&condense(&without_colours(&printable(line))));
+        if !shape.is_empty() && times.len() < SHAPES_MAX {
+            times.entry(shape).or_insert(at_ns);
+        }
+    }
+    times
 }
 
 struct Line<'a> {

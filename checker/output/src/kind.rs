@@ -14,6 +14,8 @@ pub enum OutputKind {
     Page,
     /// JUnit XML.
     Junit,
+    /// An LCOV tracefile.
+    Lcov,
     /// The checkpoint of a sweep.
     Checkpoint,
     /// The record of a night.
@@ -31,7 +33,7 @@ pub enum OutputKind {
 }
 
 /// How each kind begins and what follows, without white space. Keep the forms of earlier releases.
-const FORMS: [(OutputKind, &str, &[&str]); 12] = [
+const FORMS: [(OutputKind, &str, &[&str]); 13] = [
     (
         OutputKind::Page,
         "<!doctypehtml>",
@@ -45,6 +47,7 @@ const FORMS: [(OutputKind, &str, &[&str]); 12] = [
         "<?xml",
         &[r#"?><testsuitesname="nightly2"#, r#"<properties><propertyname="build""#],
     ),
+    (OutputKind::Lcov, "TN:mettleSF:", &[]),
     (OutputKind::Checkpoint, r#"{"version":1,"build":""#, &[r#"","scenarios":{"#]),
     (OutputKind::Night, r#"{"verdict":""#, &[r#"","date":""#, r#","sweep":{"#]),
     (OutputKind::Program, r#"{"path":""#, &[r#"","test":""#, r#"","directory":""#]),
@@ -64,7 +67,7 @@ impl OutputKind {
         // Opening a named pipe would block.
         let mut file = path.is_file().then(|| File::open(path).ok())??;
         let mut head = vec![0];
-        file.read_exact(&mut head).ok().filter(|()| b"<{".contains(&head[0]))?;
+        file.read_exact(&mut head).ok().filter(|()| b"<{T".contains(&head[0]))?;
         file.take(HEAD_BYTES).read_to_end(&mut head).ok()?;
         head.retain(|byte| !byte.is_ascii_whitespace());
         let head = String::from_utf8_lossy(&head);

@@ -90,7 +90,8 @@ pub fn list<'a>(title: &str, items: impl IntoIterator<Item = &'a String>) -> Str
     details(&format!("{title}: {}", items.len()), &format!("<ul>{}</ul>", items.concat()))
 }
 
-fn details(summary: &str, body: &str) -> String {
+/// Renders `body`, which is HTML, collapsed.
+pub fn details(summary: &str, body: &str) -> String {
     format!("<details><summary>{}</summary>{body}</details>", xml(summary))
 }
 

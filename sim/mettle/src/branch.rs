@@ -1,6 +1,7 @@
-//! Gives a run the later parts of its job: its plan at the end of the boot, and its fork at the fork's time.
+//! Gives a run the later parts of its job: its plan at the end of the boot, and its fork at the fork's time. Faults
+//! too are learned only when they are [needed](crate::schedule::needed_ns).
 //!
-//! Until then a run cannot depend on them. So it can be kept as a snapshot at either moment, and each copy of that can
+//! Until then a run cannot depend on them. So it can be kept as a snapshot at any moment, and each copy of that can
 //! continue with another job. A run from the start learns the same things at the same moments, and is the same run.
 
 #[cfg_attr(not(target_arch = "x86_64"), path = "branch/unsupported.rs")]

@@ -2,6 +2,7 @@
 
 use mettle_reports::excerpt::Excerpt;
 use mettle_sweep::child::Cost;
+use mettle_sweep::reach::RunReach;
 use mettle_world::member::Member;
 use mettle_world::trace::Window;
 use std::collections::BTreeSet;
@@ -12,7 +13,7 @@ use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use mettle_debugger::Request;
+use mettle_debugger::{CoverageRequest, Request};
 use mettle_plans::shrink::FaultActivation;
 use mettle_reports::excerpt::Shapes;
 use mettle_reports::program::Program;
@@ -55,6 +56,11 @@ pub(crate) struct Job {
     /// Whether other jobs begin as this one does, so that a snapshot is worth taking.
     #[serde(skip)]
     pub(crate) shares_start: bool,
+    /// Until when they also have the same faults, from the start of the traffic (ns).
+    #[serde(skip)]
+    pub(crate) shared_until_ns: Option<u64>,
+    /// Is present if [`Judged::reach`] is wanted.
+    pub(crate) coverage: Option<CoverageRequest>,
     /// Whether the trace keeps even the thread switches, to compare two runs.
     pub(crate) keeps_all_events: bool,
     /// The computations at which earlier attempts at this run got stuck.
@@ -271,6 +277,8 @@ pub(crate) struct Judged {
     pub(crate) listing: Vec<String>,
     /// The kinds of line that the nodes have printed, if those were wanted.
     pub(crate) shapes: Shapes,
+    /// What it has reached in the system's code, if that was wanted.
+    pub(crate) reach: Option<RunReach>,
     /// The description of a run that has stopped at [`Observation::stop_ns`].
     pub(crate) still: Option<String>,
     /// The real time that the run has taken. The parent sets it.

@@ -59,6 +59,7 @@ mod branch;
 mod check;
 mod client;
 mod condition;
+mod continuation;
 mod crash;
 mod engine;
 mod executables;

@@ -82,7 +82,7 @@ pub(crate) fn plan(scenario: &Scenario, seed: u64, system: &System, share: Share
             (quiet.clone(), quiet.end..quiet.end + busy_ns)
         }
     };
-    plan.tape = Some(tape(&plan, system, busy, quiet));
+    plan.tape = Some(operations(&plan, system, starts(&plan, system, busy, quiet)));
     plan
 }
 
@@ -191,8 +191,13 @@ fn on_all_files(fault: &Fault) -> Fault {
     serde_json::from_value(fields).expect("`any` is a class of files")
 }
 
-/// Draws the operations. They have the scenario's pace only while it is `busy`.
-fn tape(plan: &Plan, system: &System, busy: Range<u64>, quiet: Range<u64>) -> Tape {
+/// Draws when each operation starts (ns), in that order. They have the scenario's pace only while it is `busy`.
+pub(crate) fn starts(
+    plan: &Plan,
+    system: &System,
+    busy: Range<u64>,
+    quiet: Range<u64>,
+) -> Vec<(u64, StepName)> {
     let streams = Streams::new(plan.seed);
     let mut starts = Vec::new();
     let added_ns = plan.duration_ns - (busy.end - busy.start);
@@ -218,7 +223,13 @@ fn tape(plan: &Plan, system: &System, busy: Range<u64>, quiet: Range<u64>) -> Ta
     if !system.workload.kind().is_sequential() {
         gather_into_bursts(&mut starts, plan);
     }
-    let mut draw = Draw::new(streams.open("operations", 0, 0), plan.traffic.keys, 0);
+    starts
+}
+
+/// Draws what they do. The first ones do not depend on how many follow.
+pub(crate) fn operations(plan: &Plan, system: &System, starts: Vec<(u64, StepName)>) -> Tape {
+    let mut draw =
+        Draw::new(Streams::new(plan.seed).open("operations", 0, 0), plan.traffic.keys, 0);
     let step = |(at_ns, name)| Step {
         name,
         member: 1,

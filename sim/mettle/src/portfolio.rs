@@ -12,7 +12,7 @@ use mettle_scenarios::{Plan, Scenario};
 use crate::Role;
 use crate::long_fault::Style;
 use crate::script::Phase;
-use crate::system::System;
+use crate::system::{Shape, System};
 
 /// The kinds of consecutive seeds, from 0 on. `None` is a full run.
 const ROUND: [Option<Focus>; 16] = {
@@ -38,6 +38,8 @@ pub(crate) struct Share {
 }
 
 impl Share {
+    pub(crate) const SHORT: Share = Share { focus: Some(Focus::Short), long_faults: None };
+
     pub(crate) fn of(
         seed: u64,
         scenario: &Scenario,
@@ -56,7 +58,7 @@ impl Share {
             None => Style::of(round),
             // Every odd number has a style.
             Some(Focus::LongFaults) => Style::of(2 * (seed / 8 % 4) + 1),
-            Some(Focus::Short | Focus::HeldThreads) => None,
+            Some(Focus::Short | Focus::HeldThreads | Focus::Continuation) => None,
         };
         Share { focus, long_faults }
     }
@@ -67,8 +69,10 @@ impl Share {
 }
 
 /// A test whose author has placed anything in time runs as written. One without clients may do all its work at the start.
-fn applies(scenario: &Scenario, system: &System) -> bool {
-    system.client_programs().is_some()
+/// The nodes of a single process cannot be copied.
+pub(crate) fn applies(scenario: &Scenario, system: &System) -> bool {
+    matches!(system.shape, Shape::Cluster { client: Some(_), .. })
+        && !system.is_single_process()
         && scenario.swarm.as_ref().is_some_and(|swarm| swarm.faults.most() > 0)
         && scenario.faults.is_empty()
         && !system.roles().iter().any(Role::joins_later)
@@ -124,6 +128,10 @@ pub(crate) fn describe(focus: Focus) -> (&'static str, &'static str) {
         Focus::HeldThreads => (
             "held-thread run",
             "the first start, long faults and a steady cluster, because the run is for held threads",
+        ),
+        Focus::Continuation => (
+            "continuation",
+            "a steady cluster, because the run continues another with a few more faults",
         ),
     }
 }

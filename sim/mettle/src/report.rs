@@ -3,6 +3,7 @@
 use crate::check::OF_HISTORY;
 use mettle_checker::history::Outcome;
 use mettle_sweep::command::verify::FailureRate;
+use mettle_sweep::reach::RunReach;
 use mettle_world::member::Member;
 use std::collections::BTreeMap;
 
@@ -57,6 +58,9 @@ pub(crate) fn perform(job: Job, system: &System) -> Result<Judged, String> {
     } else {
         Keep::Kinds(LISTED.into())
     });
+    if let Some(request) = job.coverage.clone() {
+        mettle_debugger::begin_coverage(request);
+    }
     branch::adopt(job);
     let ended = run::simulate(&branch::job(), system, trace.clone());
     // A copy of a snapshot has ended with another job, and another input.
@@ -122,6 +126,7 @@ fn conclude(
             .collect(),
         excerpt,
         shapes,
+        reach: job.coverage.as_ref().map(|_| reach(&ended)),
         still,
         real_time: Duration::ZERO,
         origin_ns,
@@ -134,6 +139,19 @@ fn conclude(
             .map_err(|error| format!("cannot write {}: {error}", directory.display()))?;
     }
     Ok(judged)
+}
+
+fn reach(Ended { state, log, .. }: &Ended) -> RunReach {
+    let of_nodes = log.iter().filter(|it| it.host.member().is_some());
+    RunReach {
+        files: mettle_debugger::reached_blocks(),
+        lines: excerpt::first_times(
+            of_nodes.flat_map(|it| it.text.lines().map(|line| (it.at_ns, line))),
+        ),
+        assertions: state.first_held_ns.clone(),
+        first_fault_ns: state.timeline.faults.iter().map(|span| span.start_ns).min(),
+        is_control: false,
+    }
 }
 
 /// Selects what the verdict quotes. The stacks do not explain a wrong history.

@@ -1,10 +1,46 @@
-//! Moves a plan's faults in time, to make room for a setup or a quiet period.
+//! Moves a plan's faults in time, to make room for a setup or a quiet period, and tells when a run learns of each.
 
 use std::ops::Range;
 
 use mettle_scenarios::Plan;
 use mettle_scenarios::plan::PlannedFault;
 use mettle_scenarios::time::{LONGEST_NS, MILLISECOND, SECOND};
+
+use crate::holds::is_hold;
+
+/// A run learns of its faults in steps of this length, from the start of its traffic (ns). So two plans that differ only
+/// in later faults make the same run until then, and can share a snapshot.
+pub(crate) const STEP_NS: u64 = 100 * MILLISECOND;
+
+/// Returns the time from which a run must know of a fault (ns). That of a later step is that of the first.
+pub(crate) fn needed_ns(plan: &Plan, planned: &PlannedFault) -> u64 {
+    let earlier = |it: &&PlannedFault| {
+        let id = it.start.as_ref()?.follows?;
+        plan.faults.iter().find(|other| other.id == id)
+    };
+    // The limit ends a cycle in a plan that was edited by hand.
+    let steps = std::iter::successors(Some(planned), earlier).take(plan.faults.len());
+    steps.fold(planned.at_ns, |at_ns, step| at_ns.min(step.at_ns))
+}
+
+/// Returns what a run knows of its plan just before `at_ns`, which counts from the start of its traffic.
+pub(crate) fn known_before(plan: &Plan, at_ns: u64) -> Plan {
+    let end_ns = at_ns.next_multiple_of(STEP_NS);
+    let mut known = plan.clone();
+    known.faults.retain(|planned| is_hold(planned) || needed_ns(plan, planned) < end_ns);
+    known
+}
+
+/// Returns the time until which two plans make the same run, if they differ only in their faults (ns).
+pub(crate) fn same_until(one: &Plan, other: &Plan) -> Option<u64> {
+    let only_in = |plan: &Plan, other: &Plan| {
+        let own = plan.faults.iter().filter(|planned| !other.faults.contains(planned));
+        own.map(|planned| needed_ns(plan, planned)).min()
+    };
+    let first_ns = only_in(one, other).into_iter().chain(only_in(other, one)).min()?;
+    let at_ns = first_ns - first_ns % STEP_NS;
+    (at_ns > 0 && known_before(one, at_ns) == known_before(other, at_ns)).then_some(at_ns)
+}
 
 /// Returns the maximum length of a quiet period. It always outlasts the time to recover (ns).
 fn quiet_max_ns(recovery_ns: u64) -> u64 {

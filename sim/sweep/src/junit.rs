@@ -27,7 +27,8 @@ impl Junit {
         });
         let class = run.scenario.clone();
         let point = run.crash_point.as_ref().map(|point| format!(", crash point {point}"));
-        let name = format!("seed {}{}", run.seed, point.unwrap_or_default());
+        let variant = point.or(run.continuation.map(|it| format!(", {it}")));
+        let name = format!("seed {}{}", run.seed, variant.unwrap_or_default());
         if let Outcome::Verdict(verdict) = &run.judged {
             let known = known::counted(verdict).filter_map(|(_, note)| Some(note?.reason.clone()));
             for line in known.chain(verdict.not_checked().map(|it| format!("not checked: {it}"))) {

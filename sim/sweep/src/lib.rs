@@ -6,7 +6,7 @@
 //! The [`driver`] is the `sweep` command of both harnesses, and [`nightly`] its record of earlier nights. Below them, a
 //! [`Sweep`] starts runs on the [`pool`] until one of its [`Limits`] is reached. Each run is a [`child`] process,
 //! or a copy of a [`snapshot`].
-//! [`known`] sets the listed failures aside.
+//! [`known`] sets the listed failures aside, and [`reach`] tells which of the system's code the runs have reached.
 #![doc(hidden)]
 
 pub mod child;
@@ -25,6 +25,7 @@ mod limits;
 pub mod nightly;
 mod plan_size;
 pub mod pool;
+pub mod reach;
 mod record;
 mod requests;
 mod sample_rate;
@@ -43,7 +44,7 @@ pub use diff::first_difference;
 
 pub use limits::{Limit, Limits};
 pub use plan_size::PlanSize;
-pub use record::{Cause, FileHashes, Outcome, RunRecord, WrittenFaults};
+pub use record::{Cause, Continuation, FileHashes, Outcome, RunRecord, WrittenFaults};
 pub use requests::Requests;
 pub use sample_rate::SampleRate;
 pub use seeds::Seeds;

@@ -8,6 +8,8 @@ use mettle_checker::build::Build;
 use mettle_reports::verdict::{Bucket, Finding, Status, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::reach::RunReach;
+
 /// The label of the row that says where the power was cut.
 pub(crate) const CRASH_POINT: &str = "crash point";
 
@@ -52,7 +54,7 @@ pub struct RunRecord {
     /// Whether the run ended before it reached its crash point.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_missed_crash: bool,
-    /// The further runs of the same seed, each with another crash point.
+    /// The further runs of the same seed, each with another crash point, or those that feedback has added after it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub others: Vec<RunRecord>,
     /// The files that its programs have read, if the sweep has a checkpoint. That lists each only once.
@@ -61,6 +63,27 @@ pub struct RunRecord {
     /// What became of the faults that the scenario's file writes, if it has any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub written: Option<WrittenFaults>,
+    /// What it was the first to reach, if the sweep has coverage. The first record also has that of the control.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reach: Vec<RunReach>,
+    /// Is present if feedback has added the run. It then begins as the run of `seed` does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub continuation: Option<Continuation>,
+}
+
+/// The place of a run that feedback has added.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Continuation {
+    /// The seed after whose own run it was made.
+    pub after_seed: u64,
+    /// Its number among those, from 1.
+    pub number: u32,
+}
+
+impl std::fmt::Display for Continuation {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "continued-{}-{}", self.after_seed, self.number)
+    }
 }
 
 /// The steps of a scenario's `[[fault]]` tables.
@@ -111,6 +134,8 @@ impl RunRecord {
             has_missed_crash: false,
             others: Vec::new(),
             written: None,
+            reach: Vec::new(),
+            continuation: None,
             files: FileHashes::new(),
         }
     }

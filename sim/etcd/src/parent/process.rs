@@ -9,6 +9,7 @@ use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 use mettle_sweep::child::{self, Cost, Forward};
+use mettle_sweep::reach::RunReach;
 
 use super::program::current_binary;
 use super::{ChildResult, Judged, Program};
@@ -85,6 +86,8 @@ pub(crate) struct RunEnd {
     pub(crate) verdict: Result<Verdict, HarnessError>,
     /// The ids of the faults that worked.
     pub(crate) worked: Vec<u32>,
+    /// What its executables have reached, if that was measured.
+    pub(crate) reach: Option<RunReach>,
     /// Resource usage of the child.
     pub(crate) cost: Cost,
 }
@@ -92,9 +95,10 @@ pub(crate) struct RunEnd {
 /// Runs a job in a child process.
 pub(crate) fn run(job: &RunJob) -> RunEnd {
     let (judged, cost) = run_judged(job);
-    let judged = judged.and_then(Judged::reported);
+    let mut judged = judged.and_then(Judged::reported);
+    let reach = judged.as_mut().ok().and_then(|judged| judged.reach.take());
     let worked = judged.as_ref().map(|judged| judged.worked.clone()).unwrap_or_default();
-    RunEnd { verdict: judged.map(|judged| judged.verdict), worked, cost }
+    RunEnd { verdict: judged.map(|judged| judged.verdict), worked, reach, cost }
 }
 
 /// Like [`run`], but returns the child's full result, which includes when and where each fault fired.

@@ -4,11 +4,13 @@
 //! |---|---|
 //! | `request`, `socket` | what the user asks for, and the socket on which gdb connects |
 //! | `still` | describes a node of a run that has stopped |
-//! | `traced` | stacks, core files and the gdb server; only on x86-64 Linux |
+//! | `coverage` | what a sweep and its runs tell each other about the code that has run |
+//! | `traced` | stacks, core files, the gdb server and basic blocks; only on x86-64 Linux |
 //!
 //! It exists only for other Mettle crates.
 #![doc(hidden)]
 
+mod coverage;
 mod request;
 mod socket;
 mod still;
@@ -22,6 +24,7 @@ mod still;
 )]
 mod traced;
 
+pub use coverage::{CodeMap, CoverageRequest, FileHits, MappedFunction, SourceLines};
 pub use request::{Output, Request, Target};
 pub use socket::Socket;
 pub use still::NodeStill;

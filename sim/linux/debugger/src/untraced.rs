@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use mettle_world::host::Host;
 
-use crate::Request;
+use crate::{CodeMap, CoverageRequest, FileHits, Request};
 
 static WANTS_GDB: AtomicBool = AtomicBool::new(false);
 
@@ -21,4 +21,14 @@ pub fn keep_crashes() {}
 
 pub fn report_crash(_: Option<Host>, _: &Path) -> Vec<String> {
     Vec::new()
+}
+
+pub fn begin_coverage(_: CoverageRequest) {}
+
+pub fn reached_blocks() -> Vec<FileHits> {
+    Vec::new()
+}
+
+pub fn code_map(_: &Path, _: &str) -> Option<CodeMap> {
+    None
 }

@@ -18,6 +18,7 @@ use twox_hash::XxHash3_128;
 use crate::breakpoints::Breakpoints;
 use crate::channel::Channel;
 use crate::command::Tolerance;
+use crate::coverage;
 use crate::freeze::Request;
 use crate::lines::Lines;
 use crate::view::View;
@@ -172,7 +173,11 @@ impl mettle_kernel::Guest for Caller<'_> {
 
     fn map(&self, call: Call, file: &File, is_writable: bool) -> Outcome {
         let mut guest = self.space.0.borrow_mut();
-        outcome(guest.map_file(file.as_fd(), is_writable, words(call)).map_err(as_escape)?)
+        let address =
+            outcome(guest.map_file(file.as_fd(), is_writable, words(call)).map_err(as_escape)?)?;
+        coverage::on_map(&guest, file, words(call), address as u64, &self.traced.view)
+            .map_err(as_escape)?;
+        Ok(address)
     }
 
     fn print(&self, _: &Sys, sink: Sink, bytes: &[u8]) {

@@ -13,6 +13,7 @@ mod breakpoints;
 mod bytecode;
 mod channel;
 mod command;
+mod coverage;
 mod failure;
 mod files;
 mod freeze;
@@ -28,6 +29,7 @@ mod view;
 
 pub use breakpoints::Function;
 pub use command::Command;
+pub use coverage::{FindBlocks, watch_blocks};
 pub use files::RealFile;
 pub use freeze::ThreadFreeze;
 pub use machines::{Machines, check_support};
@@ -36,5 +38,5 @@ pub use mettle_kernel::{Event, ExitStatus, Notice, Totals};
 pub use mettle_ptrace::{Copies, Originals, Support, Usage, claim_core, usage};
 pub use process::{Ending, Escape, Process, ProcessView, ThreadView, Watcher, watch};
 #[cfg(feature = "symbols")]
-pub use symbols::{find_functions, functions_at};
+pub use symbols::{Symbol, find_functions, functions, functions_at};
 pub use view::Root;

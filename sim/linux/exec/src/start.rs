@@ -10,6 +10,7 @@ use std::path::Path;
 use mettle_kernel::{Call, Contents, Event, Executable, Failure, Outcome, Provided, Sink, Sys};
 use mettle_ptrace::{Error, Guest, Program};
 
+use crate::coverage;
 use crate::failure::describe;
 use crate::view::View;
 
@@ -53,6 +54,7 @@ pub(crate) fn is_script(real: &Path) -> bool {
 pub(crate) fn spawn(program: &Program, view: &View) -> Result<Guest, Error> {
     let guest = Guest::spawn(program)?;
     guest.mapped_files()?.iter().try_for_each(|path| view.used.read(path).map(drop))?;
+    coverage::on_start(&guest, program, view)?;
     Ok(guest)
 }
 

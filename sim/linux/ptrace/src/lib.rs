@@ -25,5 +25,5 @@ pub use raw::vdso::{Answer, Clock};
 pub use raw::voidstar;
 pub use snapshot::{Mapping, Snapshot, ThreadId, ThreadState};
 pub use tracee::live::{Usage, end_supervisor, usage};
-pub use tracee::{Debugger, Trap, Traps, WATCHPOINTS_MAX, Watchpoint};
+pub use tracee::{Blocks, Debugger, Trap, Traps, WATCHPOINTS_MAX, Watchpoint};
 pub use tuning::{Tuning, claim_core};

@@ -29,6 +29,7 @@ fn await_copy(mut snapshot: Snapshot) -> io::Result<Unfinished> {
             await_children(|| snapshot.reap());
             mettle_libc::exit_now(0)
         };
+        mettle_debugger::refresh_coverage();
         match snapshot.fork()? {
             Side::Original(original) => snapshot = original,
             Side::Copy(copy) => {

@@ -98,6 +98,9 @@ impl Run {
         if assertion.must_hit {
             *state.assertions.entry(quote(&assertion.message)).or_default() += u64::from(holds);
         }
+        if assertion.must_hit && holds {
+            state.first_held_ns.entry(quote(&assertion.message)).or_insert(self.world.now_ns());
+        }
         if state.assertions.len() > ASSERTIONS_MAX {
             self.abandon(
                 &mut state,

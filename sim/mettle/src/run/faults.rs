@@ -1,6 +1,7 @@
 //! Lets the shared scheduler run a fault: resolves its target, and injects it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use mettle_plans::inject::Scheduler;
 use mettle_plans::inject::{self, Run as _, clock, cut, disk, link, network, start};
@@ -17,8 +18,10 @@ use mettle_world::trace::Kind;
 
 use super::Run;
 use super::state::State;
+use crate::branch;
 use crate::node::Harness as _;
 use crate::planned_actions::{action_of, name_of};
+use crate::schedule::{STEP_NS, needed_ns};
 
 impl Scheduler for Run {
     type Planned = PlannedFault;
@@ -68,8 +71,29 @@ impl Scheduler for Run {
 }
 
 impl Run {
-    pub(super) async fn fault(self, planned: PlannedFault) {
-        mettle_plans::inject::schedule(&self, planned).await;
+    /// Starts the task of each fault only in the step in which it is needed.
+    pub(super) fn start_faults(&self, origin_ns: u64) {
+        let (run, mut job) = (self.clone(), branch::job());
+        self.start_faults_of_step(origin_ns);
+        self.world.spawn(async move {
+            for at_ns in (origin_ns..run.plan.duration_ns).step_by(STEP_NS as usize).skip(1) {
+                run.sleep_until(at_ns).await;
+                let previous = std::mem::replace(&mut job, branch::job());
+                if !Arc::ptr_eq(&previous, &job) {
+                    run.plan.adopt(&job, origin_ns);
+                }
+                run.start_faults_of_step(at_ns);
+            }
+        });
+    }
+
+    fn start_faults_of_step(&self, from_ns: u64) {
+        let is_needed =
+            |it: &&PlannedFault| (from_ns..from_ns + STEP_NS).contains(&needed_ns(&self.plan, it));
+        for planned in self.plan.faults.iter().filter(is_needed).cloned() {
+            let run = self.clone();
+            self.world.spawn(async move { inject::schedule(&run, planned).await });
+        }
     }
 
     /// Returns `None` if no member matches the target, or the fault budget forbids the damage.

@@ -230,9 +230,7 @@ impl Run {
             held.list(holds::of_phase(with_holds, Some(origin_ns)));
             held.until_ns = Some(self.plan.duration_ns);
         });
-        for planned in self.plan.faults.clone() {
-            self.world.spawn(self.clone().fault(planned));
-        }
+        self.start_faults(origin_ns);
         self.start_leader_tests();
         self.start_clients();
         self.system.scripts_of(Phase::Traffic).for_each(|script| self.start_script(script));

@@ -22,14 +22,26 @@ pub(super) const START_NS: u64 = SECOND;
 const CLIENT_START_NS: u64 = SECOND / 4;
 
 /// The plan of a run. During a boot it has only what that may know, and then its times count from the end of the boot.
+/// A copy of a later snapshot gets other faults.
 pub(super) struct Timetable {
-    written: Plan,
-    delayed: OnceLock<Plan>,
+    plan: Plan,
+    next: OnceLock<Box<Timetable>>,
 }
 
 impl Timetable {
-    pub(super) fn new(written: Plan) -> Timetable {
-        Timetable { written, delayed: OnceLock::new() }
+    pub(super) fn new(plan: Plan) -> Timetable {
+        Timetable { plan, next: OnceLock::new() }
+    }
+
+    fn latest(&self) -> &Timetable {
+        self.next.get().map_or(self, |next| next.latest())
+    }
+
+    /// Goes on with the plan of a job, whose traffic begins at `origin_ns`.
+    pub(super) fn adopt(&self, job: &Job, origin_ns: u64) {
+        let mut plan = holds::without(&job.plan);
+        delay(&mut plan, origin_ns);
+        self.latest().next.get_or_init(|| Timetable::new(plan).into());
     }
 }
 
@@ -37,7 +49,7 @@ impl Deref for Timetable {
     type Target = Plan;
 
     fn deref(&self) -> &Plan {
-        self.delayed.get().unwrap_or(&self.written)
+        &self.latest().plan
     }
 }
 
@@ -60,12 +72,8 @@ impl Run {
         let origin_ns = synced.max()?.next_multiple_of(MILLISECOND);
         self.until(origin_ns, |_| false).await;
         let job = branch::end_boot();
-        let plan = self.plan.delayed.get_or_init(|| {
-            let mut plan = holds::without(&job.plan);
-            delay(&mut plan, origin_ns);
-            plan
-        });
-        let traffic = Traffic::new(plan, &self.system);
+        self.plan.adopt(&job, origin_ns);
+        let traffic = Traffic::new(&self.plan, &self.system);
         self.state().traffic = traffic;
         Some((origin_ns, job))
     }

@@ -38,6 +38,9 @@ impl Simulator for Run {
         *self.state().sites.counts.entry(site).or_default() += 1;
         if site.kind == Kind::Always {
             self.state().count_check(ALWAYS);
+        } else if site.kind == Kind::Sometimes {
+            let now_ns = self.world.now_ns();
+            self.state().first_held_ns.entry(site.name.to_owned()).or_insert(now_ns);
         } else if site.kind == Kind::Probe {
             self.reach(site.name, host().member());
             scheduling_point();

@@ -62,6 +62,8 @@ pub(crate) struct State {
     pub(crate) sites: Sites,
     /// How often each assertion of a program that should be reached has held.
     pub(crate) assertions: BTreeMap<String, u64>,
+    /// When each of those, and each `sometimes!`, first held (ns).
+    pub(crate) first_held_ns: BTreeMap<String, u64>,
     /// Why each call of a program is not simulated, with the first host that has made it.
     pub(crate) escapes: Vec<(Host, String)>,
     /// The names of the nodes' background processes that have exited with an error.

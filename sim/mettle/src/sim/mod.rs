@@ -315,7 +315,7 @@ impl Sim {
     }
 
     /// Sets the time within which an engine must open, and a cluster must serve again after a fault. The default is
-    /// 5 s. In every other seed of a cluster, one fault lasts longer than this.
+    /// 5 s. In some seeds of a cluster, one fault lasts longer than this.
     ///
     /// # Panics
     /// If the time is zero, or more than an hour.

@@ -125,7 +125,7 @@ pub(super) enum Command {
 }
 
 /// The system under test, and the options that change each of its runs.
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub(super) struct Target {
     /// A system file such as redis.toml, a scenario, or a report directory of the test
     #[arg(value_name = "FILE_OR_REPORT")]

@@ -20,6 +20,7 @@ use crate::holds;
 use crate::job::{Job, Judged};
 use crate::rules::{ALWAYS, CONVERGE, NO_HANG, NO_PANIC};
 use crate::scenario::require_topology;
+use crate::schedule::same_until;
 
 /// The file of a report that has the results of the candidates.
 const JOURNAL: &str = "shrink.journal";
@@ -36,6 +37,8 @@ pub(super) struct Candidates<'a> {
     /// One error must not shrink into another of the same bucket.
     signature: Bucket,
     original: &'a Plan,
+    /// The plan that the candidates are derived from.
+    smallest: Plan,
     /// Whether a candidate must pass without its faults, as the original does. A test's own check may also fail only
     /// because the run has become too short for it.
     needs_faults: bool,
@@ -74,6 +77,7 @@ impl<'a> Candidates<'a> {
             bucket: Bucket::of(finding),
             signature,
             original,
+            smallest: original.clone(),
             needs_faults: false,
             is_crash_loop: finding.checker == CONVERGE && quoted(finding).is_some(),
             may_cut: OF_HISTORY.contains(&finding.checker.as_str()),
@@ -86,6 +90,7 @@ impl<'a> Candidates<'a> {
 
     /// A candidate without a verdict does not fail in the same way. The search confirms a short run with a whole one.
     fn run(&self, mut plan: Plan, beyond_ns: Option<u64>) -> Result<Option<Found>, Stop> {
+        let shared_until_ns = same_until(&plan, &self.smallest);
         if beyond_ns.is_some() && self.is_crash_loop {
             plan.converge_ns = plan.converge_ns.min(SHORT_CONVERGE_NS);
         }
@@ -98,7 +103,7 @@ impl<'a> Candidates<'a> {
         let end_ns =
             beyond_ns.filter(|_| self.may_cut).map(|beyond_ns| plan.duration_ns + beyond_ns);
         self.trials
-            .run(Job { end_ns, ..self.runner.job(plan) }, summarize)
+            .run(Job { end_ns, shared_until_ns, ..self.runner.job(plan) }, summarize)
             .ok()
             .flatten()
             .ok_or(Stop::Time)
@@ -176,6 +181,7 @@ impl Evaluator for Candidates<'_> {
         };
         let hit = pool::first(0..candidates, self.runner.jobs, work).transpose()?;
         if let Some(hit) = &hit {
+            self.smallest.clone_from(&hit.smallest.plan);
             self.trials.set_status(format!("shrunk to {}", size(&hit.smallest.plan, 0)));
         }
         Ok(hit)

@@ -210,6 +210,8 @@ impl Runner {
             end_ns: None,
             snapshot: None,
             shares_start: false,
+            shared_until_ns: None,
+            coverage: None,
             keeps_all_events: false,
             delays: Vec::new(),
             loops: Vec::new(),

@@ -1,4 +1,4 @@
-//! Makes the runs of one seed for the driver: its plan, or its crash points.
+//! Makes the runs of one seed for the driver: its plan and the continuations that follow it, or its crash points.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,17 +10,27 @@ use mettle_scenarios::Plan;
 use mettle_sweep::child::Cost;
 use mettle_sweep::driver::{Identity, Shrunk, Subject};
 use mettle_sweep::flags::SweepFlags;
-use mettle_sweep::{Cause, CrashPoints, FileHashes, Outcome, RunRecord, digest};
+use mettle_sweep::reach::{RunReach, Tracker};
+use mettle_sweep::{
+    Cause, Continuation, CrashPoints, FileHashes, Outcome, RunRecord, digest, interrupt, known,
+};
 
+use super::feedback::Lead;
+use super::guide::Guide;
 use super::runner::Runner;
-use super::{Failure, Problem, cause};
+use super::{Failure, Problem, cause, say};
 use crate::executables::has_hash;
 use crate::job::{Job, Judged};
+
+/// The most continuations after one seed. The sweep looks at its limits only between seeds.
+const CONTINUATIONS_MAX: u32 = 4;
 
 pub(super) struct SeedRuns<'a> {
     pub(super) runner: &'a Runner,
     repro: &'a str,
     flags: &'a SweepFlags,
+    /// Is present if the sweep has coverage.
+    pub(super) guide: Option<Guide>,
     /// What is known of each failed run, by its report directory.
     failed: Mutex<BTreeMap<String, Stage>>,
 }
@@ -33,7 +43,7 @@ enum Stage {
 
 impl<'a> SeedRuns<'a> {
     pub(super) fn new(runner: &'a Runner, repro: &'a str, flags: &'a SweepFlags) -> SeedRuns<'a> {
-        SeedRuns { runner, repro, flags, failed: Mutex::default() }
+        SeedRuns { runner, repro, flags, guide: None, failed: Mutex::default() }
     }
 
     fn failed(&self) -> MutexGuard<'_, BTreeMap<String, Stage>> {
@@ -55,9 +65,10 @@ impl<'a> SeedRuns<'a> {
         }
     }
 
-    fn report_of(&self, seed: u64, crash_point: Option<&str>) -> String {
+    /// `variant` names a crash point or a continuation.
+    fn report_of(&self, seed: u64, variant: Option<&str>) -> String {
         let mut name = self.runner.report_name(seed);
-        name.extend(crash_point.map(|point| format!("-{point}")));
+        name.extend(variant.map(|variant| format!("-{variant}")));
         self.runner.directory.join(name).display().to_string()
     }
 
@@ -65,23 +76,36 @@ impl<'a> SeedRuns<'a> {
         RunRecord::new(&self.runner.name, seed, judged, format!("{} {seed}", self.repro))
     }
 
-    fn one(&self, plan: Plan, crash_point: Option<&str>, is_repeated: bool) -> RunRecord {
-        let (runner, seed) = (self.runner, plan.seed);
-        let report = self.report_of(seed, crash_point);
-        let mut job = runner.job(plan);
+    fn one(
+        &self,
+        mut job: Job,
+        variant: Option<&str>,
+        origin: Option<&Lead>,
+        is_repeated: bool,
+    ) -> RunRecord {
+        let (runner, seed) = (self.runner, job.plan.seed);
+        let report = self.report_of(seed, variant);
+        job.coverage = self.guide.as_ref().and_then(Guide::request);
         job.output.error_report = Some(report.clone().into());
         job.output.has_executables = self.flags.checkpoint.is_some();
         let (mut cost, mut files) = (Cost::default(), FileHashes::new());
-        let mut run = |shares_start| {
-            let judged = runner.run_and_add(&Job { shares_start, ..job.clone() }, &mut cost)?;
+        let mut reach = Vec::new();
+        let mut run = |job: &Job| {
+            let mut judged = runner.run_and_add(job, &mut cost)?;
             files = self.files(&judged);
+            reach.extend(
+                self.guide
+                    .as_ref()
+                    .and_then(|it| it.observe(runner, &job.plan, &mut judged, origin)),
+            );
             Ok(runner.require_start(&job.plan, judged)?.verdict)
         };
-        let verdict = run(job.plan.boot.is_some() || crash_point.is_some()).and_then(|verdict| {
-            // The second run also shows that a snapshot has changed nothing.
+        let verdict = run(&job).and_then(|verdict| {
+            // The second run also shows that neither a snapshot nor coverage has changed anything.
             let differs = verdict.verdict == Status::Pass
                 && is_repeated
-                && run(false)?.trace_hash != verdict.trace_hash;
+                && run(&Job { shares_start: false, coverage: None, ..job.clone() })?.trace_hash
+                    != verdict.trace_hash;
             if differs {
                 Err(runner.divergence(&job.plan, &verdict, report.as_ref()))
             } else {
@@ -106,7 +130,38 @@ impl<'a> SeedRuns<'a> {
         };
         record.cpu_seconds = cost.cpu_seconds;
         record.peak_mb = cost.peak_mb;
-        RunRecord { files, ..record }
+        RunRecord { files, reach, ..record }
+    }
+
+    /// Makes the runs that feedback asks for after a seed. A failure ends them, because it may end the sweep.
+    fn continuations(&self, guide: &Guide, after_seed: u64, is_repeated: bool) -> Vec<RunRecord> {
+        let mut records = Vec::new();
+        for number in (1..=CONTINUATIONS_MAX).take_while(|_| !interrupt::is_set()) {
+            let place = Continuation { after_seed, number };
+            let Some((job, lead)) = guide.next(self.runner, place) else { break };
+            let (plan, name) = (job.plan.clone(), place.to_string());
+            let mut record = self.one(job, Some(&name), Some(&lead), is_repeated);
+            record.continuation = Some(place);
+            let has_failed = record.finding().is_some();
+            if matches!(record.judged, Outcome::Error(_)) && interrupt::is_set() {
+                break;
+            }
+            // A known failure is shown with its command too.
+            if has_failed
+                || matches!(&record.judged, Outcome::Verdict(it) if known::counted(it).next().is_some())
+            {
+                let path = self.report_of(plan.seed, Some(&name)) + ".json";
+                match guide.save(self.runner, &plan, path.as_ref()) {
+                    Ok(command) => record.repro = command,
+                    Err(error) => say(&format!("warning: {error}")),
+                }
+            }
+            records.push(record);
+            if has_failed {
+                break;
+            }
+        }
+        records
     }
 
     fn files(&self, judged: &Judged) -> FileHashes {
@@ -128,15 +183,36 @@ impl Subject for SeedRuns<'_> {
             Err(error) => return self.record(seed, Outcome::Error(error)),
         };
         if self.flags.crash_points.is_none() {
-            return self.one(plan, None, is_repeated);
+            let job = Job { shares_start: plan.boot.is_some(), ..self.runner.job(plan) };
+            let mut record = self.one(job, None, None, is_repeated);
+            if let Some(guide) = self.guide.as_ref().filter(|_| record.finding().is_none()) {
+                record.others = self.continuations(guide, seed, is_repeated);
+            }
+            return record;
         }
-        let run = |plan, name: &str| self.one(plan, Some(name), is_repeated);
+        let run = |plan, name: &str| {
+            self.one(
+                Job { shares_start: true, ..self.runner.job(plan) },
+                Some(name),
+                None,
+                is_repeated,
+            )
+        };
         let searched = CrashPoints { flags: self.flags, run: &run }.search(&plan);
         searched.unwrap_or_else(|error| self.record(seed, Outcome::Error(error)))
     }
 
+    fn tracker(&self) -> Option<&Tracker> {
+        Some(&self.guide.as_ref()?.tracker)
+    }
+
+    fn run_without_faults(&self, _: usize, seed: u64) -> Option<RunReach> {
+        self.guide.as_ref()?.control(self.runner, seed)
+    }
+
     fn write_report(&self, run: &mut RunRecord) {
-        let report = self.report_of(run.seed, run.crash_point.as_deref());
+        let variant = run.crash_point.clone().or(run.continuation.map(|it| it.to_string()));
+        let report = self.report_of(run.seed, variant.as_deref());
         let stage = self.failed().remove(&report);
         let (Some(Stage::Ran(plan)), Outcome::Verdict(first)) = (stage, &run.judged) else {
             return;
@@ -146,6 +222,18 @@ impl Subject for SeedRuns<'_> {
                 self.failed().insert(report.clone(), Stage::Reported(Box::new((*plan, judged))));
                 run.report = Some(report);
                 return;
+            }
+            Ok(plain)
+                if !run.reach.is_empty()
+                    && self.guide.as_ref().is_some_and(|it| {
+                        it.withdraws(self.runner, &plan, &plain.verdict.trace_hash)
+                    }) =>
+            {
+                mettle_output::report::remove(report.as_ref());
+                let again = self.one(self.runner.job(*plan), variant.as_deref(), None, false);
+                (run.judged, run.cause, run.faults, run.reach) =
+                    (again.judged, again.cause, again.faults, Vec::new());
+                return self.write_report(run);
             }
             Ok(_) => self.runner.divergence(&plan, first, report.as_ref()),
             Err(problem) => problem,

@@ -19,6 +19,7 @@ use super::runner::Runner;
 use crate::branch;
 use crate::job::{self, Aborted, ChildAnswer, Job, JobResult, MARKER, SnapshotAt, SnapshotRequest};
 use crate::origin::hash;
+use crate::schedule::known_before;
 
 /// The number of snapshots that a command keeps.
 const SNAPSHOTS_MAX: usize = 4;
@@ -75,7 +76,7 @@ impl Snapshots {
             }
             (None, 0) => return None,
             (None, copies) => {
-                format!("{} continued from a shared boot", count(copies as usize, "run"))
+                format!("{} continued from a snapshot", count(copies as usize, "run"))
             }
         };
         Some(("snapshots", text))
@@ -109,35 +110,46 @@ impl Snapshots {
         job: &Job,
         total: &mut Cost,
     ) -> Option<Result<Arc<Snapshot>, Aborted>> {
-        let fork_ns = job.fork.map_or(u64::MAX, |fork| fork.at_ns);
-        if fork_ns == 0 {
+        let fork_ns = job.fork.map(|fork| fork.at_ns);
+        if fork_ns == Some(0) {
             return None;
         }
-        let mut common = Job { fork: None, output: job::Output::default(), ..job.clone() };
-        let mut base = None;
+        let common = Job { fork: None, output: job::Output::default(), ..job.clone() };
+        let (mut base, mut origin_ns) = (None, 0);
         if branch::has_boot(&job.plan, &runner.test.system) {
             let boot = Job { plan: branch::boot_part(&job.plan), end_ns: None, ..common.clone() };
             let attempt = self.attempt(runner, boot, SnapshotAt::EndOfBoot, None, total)?;
-            base = attempt.result.filter(|_| attempt.at_ns < fork_ns);
+            origin_ns = attempt.at_ns;
+            base = attempt.result.filter(|_| fork_ns.is_none_or(|fork_ns| origin_ns < fork_ns));
         }
-        if job.fork.is_none() || base.as_ref().is_some_and(Result::is_err) {
+        let shared_ns = fork_ns.or(job.shared_until_ns.map(|ns| origin_ns + ns));
+        let Some(shared_ns) = shared_ns.filter(|_| !matches!(base, Some(Err(_)))) else {
             return base;
-        }
-        let base =
-            self.latest_before(&identity(&mut common)?, fork_ns).or(base.and_then(Result::ok));
-        let attempt =
-            self.attempt(runner, common, SnapshotAt::Before(fork_ns), base.clone(), total)?;
+        };
+        let before = |at_ns: u64| Job {
+            // A moment within the boot has no time in the plan.
+            plan: at_ns
+                .checked_sub(origin_ns)
+                .filter(|ns| *ns > 0)
+                .map_or_else(|| job.plan.clone(), |ns| known_before(&job.plan, ns)),
+            ..common.clone()
+        };
+        let base = self.latest_before(shared_ns, before).or(base.and_then(Result::ok));
+        let moment = SnapshotAt::Before(shared_ns);
+        let attempt = self.attempt(runner, before(shared_ns), moment, base.clone(), total)?;
         attempt.result.or(base.map(Ok))
     }
 
-    fn latest_before(&self, run: &str, at_ns: u64) -> Option<Arc<Snapshot>> {
-        let entries = self.entries();
-        let earlier =
-            entries.iter().filter(|it| it.run == run && it.moment <= SnapshotAt::Before(at_ns));
-        earlier
-            .filter_map(|it| Some((it.moment, it.snapshot()?)))
-            .max_by_key(|it| it.0)
-            .map(|it| it.1)
+    /// Returns the latest snapshot up to `at_ns` whose run is the one that `before` returns for its time.
+    fn latest_before(&self, at_ns: u64, before: impl Fn(u64) -> Job) -> Option<Arc<Snapshot>> {
+        let shared = |entry: &Entry| {
+            let (SnapshotAt::Before(own_ns), snapshot) = (entry.moment, entry.snapshot()?) else {
+                return None;
+            };
+            (own_ns <= at_ns && identity(&mut before(own_ns))? == entry.run)
+                .then_some((own_ns, snapshot))
+        };
+        self.entries().iter().filter_map(shared).max_by_key(|it| it.0).map(|it| it.1)
     }
 
     /// Runs a job from `base` until a moment, unless that has been done. Other threads wait for the same attempt.

@@ -195,7 +195,7 @@ impl Summary {
         self.seconds += verdict.sim_seconds;
         self.operations += verdict.operations.ok;
         self.holds += seen(HOLDS);
-        for focus in [Focus::Short, Focus::LongFaults, Focus::HeldThreads] {
+        for focus in [Focus::Short, Focus::LongFaults, Focus::HeldThreads, Focus::Continuation] {
             if seen(portfolio::describe(focus).0) > 0 {
                 *self.focused.entry(focus).or_default() += 1;
             }
@@ -204,8 +204,11 @@ impl Summary {
         self.syncs += seen(SYNCS);
         self.bytes_sent += seen(BYTES_SENT);
         self.switches += seen(THREAD_SWITCHES);
-        self.hash =
-            self.hash.rotate_left(1) ^ u128::from_str_radix(&verdict.trace_hash, 16).unwrap_or(0);
+        // With several jobs, the continuations depend on which run ends first.
+        if seen(portfolio::describe(Focus::Continuation).0) == 0 {
+            self.hash = self.hash.rotate_left(1)
+                ^ u128::from_str_radix(&verdict.trace_hash, 16).unwrap_or(0);
+        }
         self.errors += seen(ERRORS);
         self.unknown += verdict.operations.unknown;
         self.refused += verdict.operations.fail;

@@ -191,19 +191,33 @@ impl Runner {
         let system = &self.test.system;
         let share = Share::of(seed, scenario, system, self.test.holds_threads);
         let mut plan = planner::plan(scenario, seed, system, share);
-        if let Some(generator) =
-            system.client_programs().and_then(|clients| clients.generator.as_ref())
-        {
-            super::generator::fill(generator, system.workload, &mut plan).map_err(|problem| {
-                format!(
-                    "seed {seed} has no plan: the generator `{}` {problem}",
-                    generator.command.join(" ")
-                )
-            })?;
-        }
+        self.generate(&mut plan)?;
         if self.test.holds_threads && share.may_hold_threads() {
             holds::enable(&mut plan);
         }
         Ok(plan)
+    }
+
+    /// Replaces the operations of a plan with those of the system file's generator, if that has one.
+    pub(super) fn generate(&self, plan: &mut Plan) -> Result<(), String> {
+        let (system, seed) = (&self.test.system, plan.seed);
+        let Some(generator) = system.client_programs().and_then(|it| it.generator.as_ref()) else {
+            return Ok(());
+        };
+        super::generator::fill(generator, system.workload, plan).map_err(|problem| {
+            format!(
+                "seed {seed} has no plan: the generator `{}` {problem}",
+                generator.command.join(" ")
+            )
+        })
+    }
+
+    /// Draws the plan of a short run, whatever the seed's own kind, unless the test runs as it is written.
+    pub(super) fn short_plan(&self, seed: u64) -> Option<Plan> {
+        let (Plans::Drawn(scenario), system) = (&self.plans, &self.test.system) else {
+            return None;
+        };
+        portfolio::applies(scenario, system)
+            .then(|| planner::plan(scenario, seed, system, Share::SHORT))
     }
 }

@@ -5,11 +5,12 @@ use std::path::Path;
 use mettle_reports::commands::{quoted, shell_word};
 use mettle_reports::program;
 use mettle_sweep::console::Console;
-use mettle_sweep::flags::{MergeFlags, REPORTS, SweepFlags, file_system_option};
+use mettle_sweep::flags::{FaultList, MergeFlags, REPORTS, SweepFlags, file_system_option};
 use mettle_sweep::{driver, interrupt};
 
 use super::arguments::Target;
 use super::command::finish;
+use super::guide::Guide;
 use super::runner::Runner;
 use super::seed_runs::SeedRuns;
 use super::sweep::{Reviewer, output};
@@ -48,8 +49,14 @@ impl Runner {
         };
         let console = Console::new(flags.output.json);
         interrupt::install();
-        let (finished, _) =
-            self.sweep_with(&flags, &SeedRuns::new(self, &repro, &flags), console)?;
+        let mut runs = SeedRuns::new(self, &repro, &flags);
+        // The nodes of a single process have no breakpoints.
+        if !self.test.system.is_single_process() {
+            let saved = Target { faults: FaultList::default(), ..target.clone() };
+            let command = self.repeat_command("run", &saved, None) + " --plan";
+            runs.guide = Guide::new(&flags, command).map_err(Problem::Error)?;
+        }
+        let (finished, _) = self.sweep_with(&flags, &runs, console)?;
         Ok(finished.print(console, &()))
     }
 

@@ -28,6 +28,7 @@ use std::time::Duration;
 
 use crate::console::Console;
 use crate::flags::SweepFlags;
+use crate::reach::{RunReach, Tracker};
 use crate::{FileHashes, Limits, Order, Outcome, RunRecord, Sweep, count, interrupt};
 use checkpoint::{CheckpointWriter, Header};
 pub use checkpoint::{Identity, is_of_etcd};
@@ -49,10 +50,23 @@ pub const EXIT_ERROR: u8 = 4;
 const DEFAULT_TIME: Duration = Duration::from_mins(1);
 const DEFAULT_LEAST_SEEDS: u64 = 10;
 
+/// A sweep of fewer runs gets no control, which would add too much to it.
+const CONTROL_FROM_RUNS: u64 = 10;
+
 /// What a sweep tests.
 pub trait Subject: Sync {
     /// Makes the run of an input with a seed. If it passes and `is_repeated`, checks that it repeats.
     fn run(&self, input: usize, seed: u64, is_repeated: bool) -> RunRecord;
+
+    /// Returns what follows the coverage of the runs, if they have any.
+    fn tracker(&self) -> Option<&Tracker> {
+        None
+    }
+
+    /// Makes the control, a run without faults, and returns what that has reached.
+    fn run_without_faults(&self, _input: usize, _seed: u64) -> Option<RunReach> {
+        None
+    }
 
     /// Writes the report of a failure that becomes an example, unless [`Subject::run`] has done so.
     fn write_report(&self, _run: &mut RunRecord) {}
@@ -104,6 +118,8 @@ struct Books<'a> {
     tally: Tally,
     review: &'a mut dyn Review,
     checkpoint: Option<CheckpointWriter>,
+    /// What the control has reached, until the next record takes it along.
+    control: Option<RunReach>,
 }
 
 impl Driver<'_> {
@@ -116,18 +132,22 @@ impl Driver<'_> {
         let schedule = Schedule::new(&self.inputs, seeds, self.first_seed, flags.shard);
         let tally =
             Tally::of(&schedule, flags.output.junit.is_some()).open_ended(flags.seeds.is_none());
-        let mut books = Books { tally, review, checkpoint: None };
+        let mut books = Books { tally, review, checkpoint: None, control: None };
         let done = self.resume(subject, &schedule, &mut books)?;
         self.output.begin(&books.tally, flags.shard)?;
         self.console.text(&self.announcement(&schedule, books.tally.left()));
         let is_done =
             |input: usize, seed: u64| done.contains(&(self.inputs[input].name.clone(), seed));
+        books.control = schedule.runs().next().and_then(|run| control(subject, run, &books.tally));
         let runs = schedule.runs().filter(|(input, seed)| !is_done(*input, *seed));
         let written = self
             .run_all(subject, runs, &mut books)
             .and_then(|()| self.shrink_rest(subject, &mut books));
         let hint = books.tally.hint(flags.checkpoint.is_some()).filter(|_| written.is_ok());
-        let notices = hint.into_iter().map(str::to_owned).collect();
+        let unmatched = subject.tracker().into_iter().flat_map(Tracker::unmatched_names);
+        let unmatched =
+            unmatched.map(|name| format!("no node has loaded a file for --cover {name}"));
+        let notices = hint.into_iter().map(str::to_owned).chain(unmatched).collect();
         books.tally.error = written.err();
         Ok(self.output.finish(&books.tally, books.review, notices, flags.shard))
     }
@@ -153,6 +173,11 @@ impl Driver<'_> {
         books.checkpoint = Some(writer);
         books.tally.begun.clear();
         kept.add_to(&mut books.tally, books.review);
+        if let Some(tracker) = subject.tracker() {
+            let reached =
+                kept.ended.iter().flat_map(RunRecord::with_others).flat_map(|run| &run.reach);
+            reached.cloned().for_each(|mut reach| _ = tracker.sift(&mut reach));
+        }
         if !kept.ended.is_empty() {
             let done = count(kept.ended.len() as u64, "run");
             self.console.text(&format!("resuming from {}: {done} already done", file.display()));
@@ -246,6 +271,15 @@ impl Driver<'_> {
     }
 }
 
+/// Makes a run without faults, to tell what only faults reach, unless the sweep has one or is short.
+fn control(subject: &dyn Subject, (input, seed): (usize, u64), tally: &Tally) -> Option<RunReach> {
+    let is_wanted = !tally.reach.has_control && tally.left() >= CONTROL_FROM_RUNS;
+    let tracker = subject.tracker().filter(|_| is_wanted)?;
+    let mut reach = RunReach { is_control: true, ..subject.run_without_faults(input, seed)? };
+    tracker.sift(&mut reach);
+    Some(reach)
+}
+
 impl Books<'_> {
     /// Records the runs of a seed, and passes each that becomes an example to `on_example`.
     fn record(
@@ -254,6 +288,7 @@ impl Books<'_> {
         subject: &dyn Subject,
         on_example: impl Fn(&RunRecord),
     ) -> Result<(), String> {
+        seed.reach.extend(self.control.take());
         let mut others = std::mem::take(&mut seed.others);
         for run in std::iter::once(&mut *seed).chain(&mut others) {
             if self.tally.failures.wants_report(run) {

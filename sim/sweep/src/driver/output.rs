@@ -14,6 +14,7 @@ use super::{EXIT_ERROR, Objection, Remarks, Review, Summary};
 use crate::console::{Console, warn};
 use crate::flags::OutputFlags;
 use crate::nightly::{self, Night, Totals};
+use crate::reach::{MappedFile, print_lcov};
 use crate::{Shard, relative_path};
 
 /// Where the results of a sweep go.
@@ -82,10 +83,14 @@ impl Output<'_> {
     /// Fails if a result would replace a file that Mettle has not written.
     pub(super) fn check(&self, shard: Shard) -> Result<(), String> {
         let junit = self.flags.junit.clone().map(|path| (path, OutputKind::Junit));
+        let lcov = self.flags.lcov.clone().map(|path| (path, OutputKind::Lcov));
         let night =
             self.flags.nightly.as_ref().map(|it| (it.join(nightly::PAGE), OutputKind::Page));
-        let mut files =
-            [(self.page_path(shard), OutputKind::Page)].into_iter().chain(junit).chain(night);
+        let mut files = [(self.page_path(shard), OutputKind::Page)]
+            .into_iter()
+            .chain(junit)
+            .chain(lcov)
+            .chain(night);
         files
             .try_for_each(|(path, kind)| mettle_output::check(&path, kind))
             .map_err(|refusal| refusal.to_string())
@@ -107,7 +112,9 @@ impl Output<'_> {
         shard: Shard,
     ) -> Finished {
         let summary = tally.summary();
-        let remarks = review.remarks(&summary);
+        let mut remarks = review.remarks(&summary);
+        let mapped = tally.reach.mapped_files();
+        remarks.sections.insert_str(0, &tally.reach.section(&mapped));
         let shortfall = shortfall(tally, &summary, &remarks);
         let exit_code = exit_code(&summary, &remarks, shortfall.is_some());
         let statuses = [Status::Pass, Status::Broken, Status::NoConvergence];
@@ -147,6 +154,7 @@ impl Output<'_> {
         ));
         finished.view.rows.extend(finished.page.iter().map(|page| ("page", page.clone())));
         finished.errors.extend(self.write_junit(tally, shortfall.as_deref()).err());
+        finished.errors.extend(self.write_lcov(&mapped).err());
         if let Some(directory) = &self.flags.nightly {
             let mut night = self.night(tally, &finished, directory);
             match nightly::publish(directory, &mut night, shortfall.as_slice(), &remarks.sections) {
@@ -171,6 +179,12 @@ impl Output<'_> {
     fn write_junit(&self, tally: &Tally, shortfall: Option<&str>) -> Result<(), String> {
         let (Some(path), Some(junit)) = (&self.flags.junit, &tally.junit) else { return Ok(()) };
         mettle_output::write(path, OutputKind::Junit, junit.print("mettle sweep", shortfall))
+            .map_err(|error| error.to_string())
+    }
+
+    fn write_lcov(&self, files: &[MappedFile<'_>]) -> Result<(), String> {
+        let Some(path) = &self.flags.lcov else { return Ok(()) };
+        mettle_output::write(path, OutputKind::Lcov, print_lcov(files)?)
             .map_err(|error| error.to_string())
     }
 

@@ -15,6 +15,7 @@ use super::failures::{FailedRun, Group, unreported};
 use super::stopped::Stopped;
 use crate::count;
 use crate::known::Exposure;
+use crate::reach::Totals;
 
 /// The totals of a sweep.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -77,6 +78,8 @@ pub struct Summary {
     pub(super) servers: BTreeSet<String>,
     /// The cases of each check, by feature and fault.
     pub coverage: Coverage,
+    /// What the runs have reached in the system's own code, if that was measured.
+    pub(super) reached: Option<Totals>,
 }
 
 /// What the runs of one scenario cost.
@@ -170,6 +173,7 @@ impl Summary {
         }));
         view.rows.extend(self.servers.iter().map(|server| ("server", server.clone())));
         view.rows.extend(rows.into_iter().filter_map(|(label, text)| Some((label, text?))));
+        view.rows.extend(self.reached.iter().flat_map(Totals::rows));
         // Beside a failure, the gaps in the checks matter less.
         let (gaps, others): (Vec<Row>, Vec<Row>) = self
             .coverage

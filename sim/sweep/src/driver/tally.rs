@@ -9,6 +9,7 @@ use super::schedule::Schedule;
 use super::stopped::Stopped;
 use super::summary::Summary;
 use crate::junit::Junit;
+use crate::reach::Reach;
 use crate::{Outcome, RunRecord, count, known, now_ms};
 
 /// The running totals of a sweep.
@@ -27,6 +28,7 @@ pub(super) struct Tally {
     unrun: BTreeSet<String>,
     faults: BTreeMap<String, FaultCount>,
     pub(super) failures: Buckets,
+    pub(super) reach: Reach,
     /// Per-run results, collected only with `--junit`.
     pub(super) junit: Option<Junit>,
     /// When each shard first began, in milliseconds since the Unix epoch.
@@ -105,6 +107,7 @@ impl Tally {
         if let Some(junit) = &mut self.junit {
             junit.add(run);
         }
+        self.reach.add_run(run);
         self.failures.add(run)
     }
 
@@ -207,6 +210,7 @@ impl Tally {
             failures: self.failures.failures().to_vec(),
             buckets: self.failures.groups(),
             faults: self.faults.values().cloned().collect(),
+            reached: self.reach.totals(),
             build: Some(mettle_checker::build::Build::current()),
             ..sums.clone()
         }

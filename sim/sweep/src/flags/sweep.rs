@@ -61,6 +61,15 @@ pub struct SweepFlags {
     /// Shrink each example for at most this many seconds; 0 for not at all [default: 60]
     #[arg(long = "shrink-seconds", value_name = "S", value_parser = |text: &str| text.parse().map(Duration::from_secs))]
     pub shrink_for: Option<Duration>,
+    /// Also measure the coverage of each library whose file name begins with NAME, such as librocksdb; can be repeated
+    #[arg(long, value_name = "NAME", value_parser = file_name)]
+    pub cover: Vec<String>,
+    /// Do not measure which code the runs reach; this also turns feedback off
+    #[arg(long, conflicts_with_all = ["cover", "lcov"])]
+    pub no_coverage: bool,
+    /// Run only the seeds, and continue none of their runs with other faults
+    #[arg(long)]
+    pub no_feedback: bool,
     #[command(flatten)]
     pub output: OutputFlags,
 }
@@ -74,6 +83,9 @@ pub struct OutputFlags {
     /// Write the results as JUnit XML: one suite per scenario, one case per run
     #[arg(long, value_name = "FILE")]
     pub junit: Option<PathBuf>,
+    /// Write the source lines that the runs reached as an LCOV tracefile; the program needs debug information
+    #[arg(long, value_name = "FILE")]
+    pub lcov: Option<PathBuf>,
     /// Add the results to the record of nights in DIR, whose index.html shows what is new, and the trend
     #[arg(long, value_name = "DIR")]
     pub nightly: Option<PathBuf>,
@@ -95,6 +107,11 @@ pub struct MergeFlags {
 fn hours(text: &str) -> Result<f64, String> {
     let hours = text.parse().ok().filter(|hours| *hours > 0.0 && *hours <= 10_000.0);
     hours.ok_or_else(|| "expected a positive number of hours, such as 8 or 0.5".to_owned())
+}
+
+fn file_name(text: &str) -> Result<String, &'static str> {
+    let name = Path::new(text).file_name().and_then(|name| name.to_str());
+    name.map(str::to_owned).ok_or("expected the beginning of a file name, such as librocksdb")
 }
 
 fn crash_points(text: &str) -> Result<usize, &'static str> {
@@ -140,8 +157,8 @@ impl SweepFlags {
 
     /// Rewrites each path, for a command that another process carries out.
     pub fn resolve(&mut self, resolve: fn(&Path) -> PathBuf) {
-        let OutputFlags { report_dir, junit, nightly, .. } = &mut self.output;
-        let paths = [&mut self.known, &mut self.checkpoint, report_dir, junit, nightly];
+        let OutputFlags { report_dir, junit, lcov, nightly, .. } = &mut self.output;
+        let paths = [&mut self.known, &mut self.checkpoint, report_dir, junit, lcov, nightly];
         for path in paths.into_iter().flatten() {
             *path = resolve(path);
         }

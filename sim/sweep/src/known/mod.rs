@@ -237,7 +237,7 @@ fn prefix(name: &str) -> String {
 }
 
 /// Returns each entry that applied to a run, with its first finding if it matched.
-pub(crate) fn counted(verdict: &Verdict) -> impl Iterator<Item = (&str, Option<&Finding>)> {
+pub fn counted(verdict: &Verdict) -> impl Iterator<Item = (&str, Option<&Finding>)> {
     let names = verdict.seen.keys().filter_map(|it| it.strip_prefix(COUNTER));
     names.map(|name| (name, verdict.notes.iter().find(|it| it.reason.starts_with(&prefix(name)))))
 }

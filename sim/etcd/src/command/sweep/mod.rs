@@ -14,7 +14,8 @@ use mettle_reports::verdict::Status;
 use mettle_scenarios::{Plan, invocation};
 pub(super) use mettle_sweep::count;
 use mettle_sweep::driver::{self, Driver, Finished, Identity, Input, Output, Shrunk, Subject};
-use mettle_sweep::flags::{MergeFlags, OutputFlags, REPORTS};
+use mettle_sweep::flags::{MergeFlags, OutputFlags, REPORTS, SweepFlags};
+use mettle_sweep::reach::{RunReach, Tracker};
 use mettle_sweep::{CrashPoints, Outcome, RunRecord, interrupt};
 
 use super::load::warn_of_retired;
@@ -64,8 +65,19 @@ pub(crate) fn sweep(args: &SweepArgs, program: Program) -> Result<u8, HarnessErr
         console,
         output: output(&flags.output, &directory),
     };
+    let runs = Runs { args, inputs, folders, program, tracker: tracker(flags, program)? };
     interrupt::install();
-    show(driver.run(&Runs { args, inputs, folders, program }, &mut Reviewer::new(program)), console)
+    show(driver.run(&runs, &mut Reviewer::new(program)), console)
+}
+
+/// Only executables have breakpoints for their coverage.
+fn tracker(flags: &SweepFlags, program: Program) -> Result<Option<Tracker>, HarnessError> {
+    let tracker = match program.executables {
+        Some(_) => Tracker::new(flags),
+        None if flags.cover.is_empty() && flags.output.lcov.is_none() => Ok(None),
+        None => Err("--cover and --lcov apply only to a server that --server names".to_owned()),
+    };
+    tracker.map_err(HarnessError::Usage)
 }
 
 /// Combines the checkpoint files of a sweep's shards.
@@ -95,9 +107,16 @@ struct Runs<'a> {
     /// The directory of each input's reports.
     folders: Vec<PathBuf>,
     program: Program,
+    tracker: Option<Tracker>,
 }
 
 impl Runs<'_> {
+    fn run_with_coverage(&self, mut job: RunJob) -> RunEnd {
+        let request = self.tracker.iter().map(|it| serde_json::json!(it.request()).to_string());
+        job.words.extend(request.flat_map(|request| ["--coverage".into(), request.into()]));
+        parent::run(&job)
+    }
+
     /// A failing run is repeated to write its report, and a sampled passing one in a different environment.
     fn one(
         &self,
@@ -109,7 +128,9 @@ impl Runs<'_> {
         let report = disambiguate(self.folders[input].join(name), self.program);
         let mut job = RunJob::by(self.program, plan);
         job.forward.interrupt = true;
-        let first = parent::run(&job);
+        let mut first = self.run_with_coverage(job.clone());
+        let mut reach = Vec::from_iter(first.reach.take());
+        reach.iter_mut().zip(&self.tracker).for_each(|(reach, tracker)| _ = tracker.sift(reach));
         let passed = first.verdict.as_ref().is_ok_and(|verdict| verdict.verdict == Status::Pass);
         let is_portfolio = self.args.scenarios.is_empty();
         let scenario = self.inputs[input].scenario().filter(|_| first.verdict.is_ok());
@@ -124,7 +145,7 @@ impl Runs<'_> {
                 vec![first, second]
             }
         };
-        RunRecord { written, ..run_result::record(again, &job.plan, &report, ends) }
+        RunRecord { written, reach, ..run_result::record(again, &job.plan, &report, ends) }
     }
 }
 
@@ -152,6 +173,18 @@ impl Subject for Runs<'_> {
         searched.unwrap_or_else(|error| {
             RunRecord::new(&source.name, seed, Outcome::Error(error), again.clone())
         })
+    }
+
+    fn tracker(&self) -> Option<&Tracker> {
+        self.tracker.as_ref()
+    }
+
+    fn run_without_faults(&self, input: usize, seed: u64) -> Option<RunReach> {
+        let (plan, _) = self.inputs[input].plan(seed, &[], self.program);
+        let plan = Plan { faults: Vec::new(), directed_tests: Some(Vec::new()), ..plan };
+        let mut job = RunJob::by(self.program, plan);
+        job.forward.interrupt = true;
+        self.run_with_coverage(job).reach
     }
 
     fn shrink(&self, report: &Path) -> Result<Shrunk, String> {

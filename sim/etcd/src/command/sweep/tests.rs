@@ -67,6 +67,7 @@ fn verdict(word: Status, effect: u64) -> Verdict {
 
 fn end(verdict: Result<Verdict, HarnessError>) -> RunEnd {
     RunEnd {
+        reach: None,
         verdict,
         worked: Vec::new(),
         cost: Cost { wall_seconds: 1.0, cpu_seconds: 0.5, peak_mb: 20.0 },

@@ -8,11 +8,14 @@
 //! | `travel` | goes back in time, by replaying the run |
 //! | `libraries` | finds the real files of a program and its shared libraries |
 //! | `core_file` | writes a core file |
+//! | `blocks`, `reached` | divide a file into basic blocks, and collect those that a run reaches |
 
+mod blocks;
 mod core_file;
 mod gdb;
 mod libraries;
 mod object_file;
+mod reached;
 mod stacks;
 mod travel;
 mod unwind;
@@ -24,6 +27,8 @@ use mettle_checker::display::printable;
 use mettle_exec::{Process, ProcessView};
 
 use crate::Target;
+pub use blocks::code_map;
+pub use reached::{begin_coverage, reached_blocks, refresh_coverage};
 pub use stacks::describe_processes;
 pub use watcher::{gdb_result, keep_crashes, report_crash, serve_gdb};
 

@@ -3,12 +3,13 @@
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use addr2line::gimli::{
-    self, BaseAddresses, CfaRule, EhFrame, EhFrameHdr, EndianSlice, LittleEndian, RegisterRule,
-    UnwindContext, UnwindSection as _, X86_64,
+    self, BaseAddresses, CfaRule, CieOrFde, EhFrame, EhFrameHdr, EndianSlice, LittleEndian,
+    RegisterRule, UnwindContext, UnwindSection as _, X86_64,
 };
 use object::read::elf::ElfFile64;
 use object::{CompressionFormat, Object as _, ObjectSection as _, ObjectSegment as _, ReadCache};
@@ -52,7 +53,7 @@ impl ObjectFiles {
 }
 
 impl ObjectFile {
-    fn open(path: &Path) -> Option<ObjectFile> {
+    pub(super) fn open(path: &Path) -> Option<ObjectFile> {
         let cache = &*Box::leak(Box::new(ReadCache::new(File::open(path).ok()?)));
         Some(ObjectFile { elf: Elf::parse(cache).ok()?, lines: OnceCell::new() })
     }
@@ -130,6 +131,43 @@ impl ObjectFile {
             saved_frame_pointer: saved(X86_64::RBP),
             is_outermost: saved(X86_64::RA).is_none(),
         })
+    }
+
+    /// Returns where the functions of `.eh_frame` are in the file. A stripped file still has that.
+    pub(super) fn unwound_functions(&self) -> Vec<Range<u64>> {
+        let Some((address, frames)) = self.section(".eh_frame") else { return Vec::new() };
+        let (bases, frames) =
+            (BaseAddresses::default().set_eh_frame(address), EhFrame::new(frames, LittleEndian));
+        let segments: Vec<_> =
+            self.elf.segments().map(|it| (it.address(), it.file_range())).collect();
+        let offsets = |entry| {
+            let CieOrFde::Fde(partial) = entry else { return None };
+            let entry = partial.parse(EhFrame::cie_from_offset).ok()?;
+            let start = segments.iter().find_map(|(address, (start, size))| {
+                entry
+                    .initial_address()
+                    .checked_sub(*address)
+                    .filter(|within| within < size)?
+                    .checked_add(*start)
+            })?;
+            // The entry of a signal's trampoline begins before its code, which unwinders also read.
+            Some(start..start.checked_add(entry.len())?).filter(|_| !entry.is_signal_trampoline())
+        };
+        let mut entries = frames.entries(&bases);
+        std::iter::from_fn(|| entries.next().ok()?).filter_map(offsets).collect()
+    }
+
+    /// Returns the offset, the source file and the line of each row that the line tables have for one function.
+    pub(super) fn lines_of(
+        &self,
+        offsets: &Range<u64>,
+    ) -> Option<impl Iterator<Item = (u64, &str, u32)>> {
+        let (tables, first) = (self.line_tables()?, self.address_of(offsets.start)?);
+        let rows = tables.find_location_range(first, first + (offsets.end - offsets.start)).ok()?;
+        let start = offsets.start;
+        Some(rows.filter_map(move |(address, _, at)| {
+            Some((start + address.saturating_sub(first), at.file?, at.line?))
+        }))
     }
 
     fn line_tables(&self) -> Option<&addr2line::Context<Bytes>> {

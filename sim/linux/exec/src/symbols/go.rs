@@ -1,5 +1,7 @@
 //! Go's function table, which stripped programs keep. Go's `runtime/symtab.go` defines the layout.
 
+use std::ops::Range;
+
 use object::{Object, ObjectSection};
 
 use super::elf::{Elf, pointer, read};
@@ -35,6 +37,8 @@ fn locate(elf: &Elf) -> Option<u64> {
 struct Table<'a> {
     address: u64,
     is_wide: bool,
+    /// The address from which the entries count, unless they are wide.
+    text: Option<u64>,
     count: u64,
     strings: &'a [u8],
     /// Pairs of an entry and an offset come first, and then the records at those offsets.
@@ -55,7 +59,16 @@ impl<'a> Table<'a> {
         let strings = part(word(first)?, word(first + 1)?.checked_sub(word(first)?)?)?;
         let last = u32_at(part(start + (2 * count).checked_sub(1)? * width, 4)?, 0)?;
         let functions = part(start, u64::from(last) + width + 16)?;
-        Some(Table { address, is_wide, count, strings, functions, start, values })
+        Some(Table {
+            address,
+            is_wide,
+            text: text_start(elf, address),
+            count,
+            strings,
+            functions,
+            start,
+            values,
+        })
     }
 
     fn width(&self) -> u64 {
@@ -77,7 +90,7 @@ impl<'a> Table<'a> {
         if self.is_wide {
             return pointer(elf, self.address.checked_add(self.start + pair)?);
         }
-        text_start(elf, self.address)?.checked_add(u32_at(self.functions, pair)?.into())
+        self.text?.checked_add(u32_at(self.functions, pair)?.into())
     }
 }
 
@@ -100,18 +113,15 @@ pub(super) fn find<'a>(elf: &Elf, names: &[&'a str]) -> Option<Vec<(&'a str, u64
     Some(found)
 }
 
-/// Returns a function that names the Go function at an address, if the file has a table.
-pub(super) fn namer<'e>(elf: &'e Elf) -> Option<impl Fn(u64) -> Option<String> + 'e> {
+/// Returns the addresses and the name of each function, if the file has a table.
+pub(super) fn functions<'a>(elf: &Elf<'a>) -> Option<Vec<(Range<u64>, &'a [u8])>> {
     let table = Table::read(elf, locate(elf)?)?;
-    let indexes: Vec<u64> = (0..=table.count).collect();
-    Some(move |address| {
-        let next = indexes.partition_point(|index| {
-            table.entry(elf, *index).is_some_and(|entry| entry <= address)
-        });
-        let name =
-            table.name((next as u64).checked_sub(1).filter(|index| *index < table.count)?)?;
-        Some(String::from_utf8_lossy(name).into_owned())
-    })
+    let entries: Vec<u64> =
+        (0..=table.count).map(|index| table.entry(elf, index)).collect::<Option<_>>()?;
+    (0..)
+        .zip(entries.windows(2))
+        .map(|(index, ends)| Some((ends[0]..ends[1], table.name(index)?)))
+        .collect()
 }
 
 fn text_start(elf: &Elf, table: u64) -> Option<u64> {

@@ -12,7 +12,7 @@ use std::path::Path;
 use object::{Object, ReadCache};
 
 use crate::breakpoints::{Function, Prologue};
-pub use addresses::functions_at;
+pub use addresses::{Symbol, functions, functions_at};
 use elf::Elf;
 
 /// How much of a function's code is compared with the running program, in bytes.

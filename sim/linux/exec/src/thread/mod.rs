@@ -160,6 +160,7 @@ impl<'a> Thread<'a> {
             if self.may_freeze() { self.reads.min(self.is_reading.into()) } else { self.reads };
         let mut clock = Clock::new(monotonic_ns, wall_ns, READ_NS, allowed);
         self.offer_answers();
+        self.guest().set_time(self.sys.clocks.now_ns());
         if let Some(loops) = &traced.tolerance.loops {
             self.guest().watch_counting_loops(loops)?;
         }
@@ -217,6 +218,9 @@ impl<'a> Thread<'a> {
         }
         if !IDLE_CALLS.contains(&call.number) {
             self.sys.thread().short_sleeps = 0;
+        }
+        if call.number == libc::SYS_listen {
+            self.guest().record_listening();
         }
         self.check_path(call)?;
         let outcome = match call.number {

@@ -87,6 +87,8 @@ pub(crate) struct View {
     assertions: Vec<String>,
     pub(crate) root: Option<Root>,
     pub(crate) used: UsedFiles,
+    /// Whether the host is a node, and no client.
+    pub(crate) is_of_node: bool,
     found: RefCell<BTreeMap<String, Option<Found>>>,
 }
 
@@ -185,6 +187,7 @@ impl View {
             assertions,
             root,
             used,
+            is_of_node: host.member().is_some(),
             found: RefCell::default(),
         })
     }

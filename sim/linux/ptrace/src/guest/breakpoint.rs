@@ -33,6 +33,7 @@ impl Breakpoints {
                 if self.replaced.contains_key(&(r.rip - 1)) =>
             {
                 r.rip -= 1;
+                tracee.record_block(r.rip);
                 if self.reported.insert((r.rip, r.rsp)) { Ok(None) } else { self.run(tracee, r) }
             }
             event => Ok(Some(event)),

@@ -82,6 +82,9 @@ impl Guest {
         if number == libc::SYS_mprotect || number == libc::SYS_munmap {
             self.note_mapping(address, len, if number == libc::SYS_mprotect { third } else { 0 });
         }
+        if number == libc::SYS_munmap {
+            self.tracee.unwatch_blocks(address..address.saturating_add(len));
+        }
         match number {
             libc::SYS_mmap if flags as i32 & libc::MAP_ANONYMOUS != 0 => {
                 return self.mmap(args).map(Some);

@@ -3,6 +3,7 @@
 mod approach;
 mod breakpoint;
 mod counting;
+mod coverage;
 mod cpu;
 mod debug;
 mod fork;

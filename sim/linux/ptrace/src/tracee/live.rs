@@ -6,12 +6,18 @@ use std::time::Duration;
 
 use nix::unistd::Pid;
 
+use super::blocks::BlockBreakpoints;
 use crate::error::{Error, Result};
 use crate::raw;
 
-/// The id of the process beneath a guest. A copy of the supervisor has another process there.
+/// The process beneath a guest. A copy of the supervisor has another process there, with the same memory.
 #[derive(Clone)]
-pub(crate) struct Slot(Arc<AtomicI32>);
+pub(crate) struct Slot(Arc<Process>);
+
+struct Process {
+    id: AtomicI32,
+    breakpoints: Mutex<BlockBreakpoints>,
+}
 
 /// What a supervisor and its guests have used.
 #[derive(Clone, Copy, Debug, Default)]
@@ -35,25 +41,30 @@ fn live() -> MutexGuard<'static, Live> {
 
 impl Slot {
     pub(super) fn new(pid: Pid) -> Slot {
-        let slot = Slot(Arc::new(pid.as_raw().into()));
+        let slot =
+            Slot(Arc::new(Process { id: pid.as_raw().into(), breakpoints: Mutex::default() }));
         live().slots.push(slot.clone());
         slot
     }
 
     /// Fails once the process is gone, because its id may then belong to another.
     pub(crate) fn pid(&self) -> Result<Pid> {
-        match self.0.load(Relaxed) {
+        match self.0.id.load(Relaxed) {
             0 => Err(Error::Lost),
             id => Ok(Pid::from_raw(id)),
         }
     }
 
+    pub(super) fn breakpoints(&self) -> MutexGuard<'_, BlockBreakpoints> {
+        self.0.breakpoints.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn set(&self, pid: Pid) {
-        self.0.store(pid.as_raw(), Relaxed);
+        self.0.id.store(pid.as_raw(), Relaxed);
     }
 
     pub(super) fn clear(&self) {
-        self.0.store(0, Relaxed);
+        self.0.id.store(0, Relaxed);
         live().slots.retain(|slot| !Arc::ptr_eq(&slot.0, &self.0));
     }
 }

@@ -1,5 +1,6 @@
 //! The real process beneath a guest: runs it, accesses its memory, and makes it execute real system calls.
 
+mod blocks;
 mod debug;
 pub(crate) mod live;
 
@@ -17,6 +18,7 @@ use nix::unistd::Pid;
 use crate::error::{BadAddress, Error, Result};
 use crate::raw::{self, vdso};
 use crate::snapshot::{self, Mapping};
+pub use blocks::Blocks;
 pub use debug::{Debugger, Trap, Traps, WATCHPOINTS_MAX, Watchpoint};
 pub(crate) use live::Slot;
 
@@ -61,16 +63,18 @@ pub(crate) struct Tracee {
     /// The real thread and its registers, if it has not moved since [`Tracee::run`].
     known: Option<(Pid, Registers)>,
     pub(crate) attachment: Option<Box<debug::Attachment>>,
+    /// The simulated time, for the blocks that run now (ns).
+    pub(crate) now_ns: u64,
 }
 
 impl Tracee {
     fn new(pid: Pid) -> Tracee {
-        Tracee { slot: Slot::new(pid), known: None, attachment: None }
+        Tracee { slot: Slot::new(pid), known: None, attachment: None, now_ns: 0 }
     }
 
     /// Returns a second handle for a tracee, which does not end it. The first must not resume the same process again.
     pub(crate) fn borrowed(slot: &Slot) -> ManuallyDrop<Tracee> {
-        ManuallyDrop::new(Tracee { slot: slot.clone(), known: None, attachment: None })
+        ManuallyDrop::new(Tracee { slot: slot.clone(), known: None, attachment: None, now_ns: 0 })
     }
 
     /// Returns `None` if Linux failed while it loaded the program.
@@ -117,6 +121,7 @@ impl Tracee {
         let flags = (libc::CLONE_PARENT | libc::CLONE_PTRACE | libc::SIGCHLD) as u64;
         let pid = Pid::from_raw(self.require("fork", libc::SYS_clone, &[flags])? as i32);
         let mut child = Tracee::new(pid);
+        *child.slot.breakpoints() = self.slot.breakpoints().clone();
         child.wait()?;
         Ok(child)
     }
@@ -179,7 +184,7 @@ impl Tracee {
         let mut bytes = ptrace::read(pid, word)?.to_le_bytes();
         let old = std::mem::replace(&mut bytes[address as usize % 8], byte);
         ptrace::write(pid, word, i64::from_le_bytes(bytes))?;
-        Ok(old)
+        Ok(self.slot.breakpoints().swap(address, old, byte))
     }
 
     /// Executes one instruction after a tick or a step. Returns false if it faults, as it then will again.
@@ -232,7 +237,10 @@ impl Tracee {
                 | libc::SIGILL
                 | libc::SIGFPE
                 | libc::SIGTRAP) => {
-                    if let (code @ 1.., address) = raw::signal_cause(self.pid()?)? {
+                    if let (code @ 1.., address) = raw::signal_cause(self.pid()?)?
+                        && !((signal, code) == (libc::SIGTRAP, libc::SI_KERNEL)
+                            && self.pass_block()?)
+                    {
                         return Ok(Event::Fault { signal, code, address });
                     }
                 }
@@ -271,7 +279,9 @@ impl Tracee {
 
     /// Reads up to the first unreadable page, and returns the length.
     pub(crate) fn read_prefix(&self, address: u64, bytes: &mut [u8]) -> usize {
-        self.pid().map_or(0, |pid| snapshot::read_prefix(pid, address, bytes))
+        let len = self.pid().map_or(0, |pid| snapshot::read_prefix(pid, address, bytes));
+        self.slot.breakpoints().hide(address, &mut bytes[..len]);
+        len
     }
 
     pub(crate) fn read(&self, address: u64, bytes: &mut [u8]) -> Result<(), BadAddress> {

@@ -6,6 +6,7 @@ extern crate mettle_testing;
 
 mod builder;
 mod commands;
+mod coverage;
 mod debugger;
 mod engines;
 mod evidence;

@@ -75,11 +75,11 @@ fn register(name: &str) -> Project {
 fn a_run_from_a_snapshot_is_the_run_from_the_start() {
     let parts = [
         "1 full run, 3 short runs, 1 long-fault run, 1 held-thread run",
-        "5 runs continued from a shared boot",
+        "5 runs continued from a snapshot",
         "6 runs, with an identical result",
     ];
     let project = register("snapshots");
-    project.prints("sweep s.toml --seeds 0..6 --twice", 0, &parts);
+    project.prints("sweep s.toml --seeds 0..6 --twice --no-feedback", 0, &parts);
     project.prints("run s.toml --seed 1", 0, &["which only a full run checks"]);
     let plan = std::fs::read_to_string(project.0.join("target/simulations/s/seed-1/plan.json"));
     assert!(plan.unwrap().contains(r#""focus": "short""#));
@@ -93,7 +93,7 @@ fn a_system_that_is_too_large_to_copy_boots_for_each_run() {
         "mmap(0, 3L << 30, 0, MAP_SHARED | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0), madvise(",
     ));
     let parts = ["2 runs passed", "each run had to boot", "the limit is 2048 MiB"];
-    project.prints("sweep s.toml --seeds 4..6", 0, &parts);
+    project.prints("sweep s.toml --seeds 4..6 --no-feedback", 0, &parts);
 }
 
 /// Counts the processes that have a variable in their environment, or run a program.

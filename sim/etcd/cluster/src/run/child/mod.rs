@@ -13,13 +13,14 @@ use std::sync::Arc;
 
 use clap::Args;
 use mettle_checker::history::{History, Origin};
-use mettle_debugger::Request;
+use mettle_debugger::{CoverageRequest, Request};
 use mettle_observe::spec::RunSpec;
 use mettle_reports::commands::Commands;
 use mettle_reports::timeline::Timeline;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
 use mettle_sweep::known::Known;
+use mettle_sweep::reach::RunReach;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
 use mettle_world::stream::Fork;
@@ -68,6 +69,9 @@ pub struct RunArgs {
     /// The time from which gdb is served (ns)
     #[arg(long, requires = "request")]
     gdb_from: Option<u64>,
+    /// Report the basic blocks that the members' executables reach, as JSON
+    #[arg(long, value_parser = json::<CoverageRequest>)]
+    coverage: Option<CoverageRequest>,
     /// Step budget for the linearizability search
     #[arg(long, default_value_t = STEPS)]
     steps: u64,
@@ -103,6 +107,9 @@ pub fn run(args: &RunArgs, probes: &[&str], choose: Choose<'_>) -> Result<u8, Ha
     let trace = Trace::watched(keep, args.look.clone());
     if args.report.is_some() {
         mettle_debugger::keep_crashes();
+    }
+    if let Some(request) = args.coverage.clone() {
+        mettle_debugger::begin_coverage(request);
     }
     let watchdog = if let Some((at_ns, request)) = args.gdb_from.zip(args.request.clone()) {
         mettle_debugger::serve_gdb(at_ns, request, mettle_sweep::child::announce);
@@ -244,12 +251,18 @@ fn check(
         // The verdict is valid even if the report cannot be written.
         report_dir::write(report, run, placed, &verdict, &commands).err()
     });
+    let reach = args.coverage.as_ref().map(|_| reach(&outcome.timeline));
     let spans = outcome.timeline.faults.into_iter().chain(Transcript::of(ledger.model()).parts());
     let strikes = spans.map(|span| FaultActivation::from(&span));
     let unwritten = unwritten.map(|error| error.to_string());
     let tape = taped.filter(|_| args.tape).and_then(|taped| taped.tape().cloned());
-    let judged = Judged { verdict, strikes: strikes.collect(), worked, unwritten, tape };
+    let judged = Judged { verdict, strikes: strikes.collect(), worked, unwritten, tape, reach };
     Ok(ChildResult::Judged(Box::new(judged)))
+}
+
+fn reach(timeline: &Timeline) -> RunReach {
+    let first_fault_ns = timeline.faults.iter().map(|span| span.start_ns).min();
+    RunReach { files: mettle_debugger::reached_blocks(), first_fault_ns, ..RunReach::default() }
 }
 
 /// Writes the core file of the last crash that no fault explains, and shows how to open it.

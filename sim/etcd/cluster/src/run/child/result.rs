@@ -3,6 +3,7 @@
 pub use mettle_plans::shrink::FaultActivation;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::tape::Tape;
+use mettle_sweep::reach::RunReach;
 use serde::{Deserialize, Serialize};
 
 use crate::error::HarnessError;
@@ -50,6 +51,9 @@ pub struct Judged {
     /// The recorded workload, if `--tape` was given and the plan has none of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tape: Option<Tape>,
+    /// What the executables have reached, if `--coverage` was given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reach: Option<RunReach>,
 }
 
 impl Judged {

@@ -1,0 +1,172 @@
+//! What the runs of a sweep have reached in the system under test: basic blocks, kinds of log line, and assertions.
+//!
+//! | module | purpose |
+//! |---|---|
+//! | `tracker` | tells what is new in each run, while the sweep goes on |
+//! | `text` | the rows of the summary |
+//! | `page` | the section of the page |
+//! | `lcov` | the file of `--lcov` |
+
+mod lcov;
+mod page;
+#[cfg(test)]
+mod tests;
+mod text;
+mod tracker;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use mettle_debugger::{CodeMap, FileHits};
+use serde::{Deserialize, Serialize};
+
+pub(crate) use lcov::print as print_lcov;
+pub use text::Totals;
+pub use tracker::Tracker;
+
+use crate::RunRecord;
+
+/// The most kinds of line that a sweep keeps. A program that prints its data may have any number.
+const LINES_MAX: usize = 10_000;
+
+/// What one run has reached. All times are simulated (ns).
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct RunReach {
+    /// The blocks of the nodes' executables and libraries.
+    pub files: Vec<FileHits>,
+    /// When a node first printed each kind of line.
+    pub lines: BTreeMap<String, u64>,
+    /// When each `sometimes` assertion first held.
+    pub assertions: BTreeMap<String, u64>,
+    /// When the first fault began, if any did.
+    pub first_fault_ns: Option<u64>,
+    /// Whether it is the sweep's run without faults.
+    pub is_control: bool,
+}
+
+/// How something was first reached.
+#[derive(Clone, Copy, Debug)]
+struct First {
+    /// The seed at whose turn it was.
+    seed: u64,
+    needed_fault: bool,
+    needed_feedback: bool,
+}
+
+impl First {
+    /// Shards reach the same thing each on their own.
+    fn merge(&mut self, other: First) {
+        *self = First {
+            seed: self.seed.min(other.seed),
+            needed_fault: self.needed_fault && other.needed_fault,
+            needed_feedback: self.needed_feedback && other.needed_feedback,
+        };
+    }
+}
+
+#[derive(Debug)]
+struct CodeFile {
+    path: PathBuf,
+    blocks: u32,
+    is_subject: bool,
+    reached: BTreeMap<u32, First>,
+}
+
+impl CodeFile {
+    fn name(&self) -> String {
+        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+    }
+}
+
+/// What all runs have reached.
+#[derive(Debug, Default)]
+pub(crate) struct Reach {
+    /// By their ids.
+    files: BTreeMap<String, CodeFile>,
+    lines: BTreeMap<String, First>,
+    assertions: BTreeMap<String, First>,
+    pub(crate) has_control: bool,
+    /// The seeds that have run with coverage.
+    seeds: Vec<u64>,
+    /// The runs that feedback has added, and those of them that did not pass.
+    continuations: u64,
+    failed_continuations: u64,
+}
+
+/// A file whose coverage is shown, and what its blocks stand for, if this machine has the file.
+pub(crate) struct MappedFile<'a>(&'a CodeFile, Option<CodeMap>);
+
+impl Reach {
+    pub(crate) fn add_run(&mut self, run: &RunRecord) {
+        let seed = run.continuation.map_or(run.seed, |it| it.after_seed);
+        for reach in &run.reach {
+            self.add(reach, seed, run.continuation.is_some());
+        }
+        if run.continuation.is_some() {
+            self.continuations += 1;
+            self.failed_continuations += u64::from(run.finding().is_some());
+        } else if !run.reach.is_empty() && self.seeds.last() != Some(&seed) {
+            self.seeds.push(seed);
+        }
+    }
+
+    fn add(&mut self, run: &RunReach, seed: u64, needed_feedback: bool) {
+        fn note<K: Ord>(all: &mut BTreeMap<K, First>, key: K, first: First) {
+            all.entry(key).or_insert(first).merge(first);
+        }
+        let first = |at_ns: u64| {
+            let needed_fault = run.first_fault_ns.is_some_and(|fault_ns| fault_ns <= at_ns);
+            First { seed, needed_fault, needed_feedback }
+        };
+        self.has_control |= run.is_control;
+        for FileHits { id, path, blocks, is_subject, hits } in &run.files {
+            let new = || CodeFile {
+                path: path.clone(),
+                blocks: *blocks,
+                is_subject: false,
+                reached: BTreeMap::new(),
+            };
+            let file = self.files.entry(id.clone()).or_insert_with(new);
+            file.is_subject |= is_subject;
+            for (index, at_ns) in hits {
+                note(&mut file.reached, *index, first(*at_ns));
+            }
+        }
+        for (all, new) in [(&mut self.lines, &run.lines), (&mut self.assertions, &run.assertions)] {
+            for (name, at_ns) in new {
+                note(all, name.clone(), first(*at_ns));
+            }
+        }
+    }
+
+    /// Returns the files that count, by their ids: the servers and the named files. A system that only prints has none,
+    /// and one that does neither, such as a storage engine, has all.
+    fn subjects(&self) -> impl Iterator<Item = (&String, &CodeFile)> {
+        let counts_all = self.lines.is_empty() && !self.files.values().any(|file| file.is_subject);
+        self.files
+            .iter()
+            .filter(move |(_, file)| file.blocks > 0 && (file.is_subject || counts_all))
+    }
+
+    fn firsts(&self) -> impl Iterator<Item = &First> {
+        let blocks = self.subjects().flat_map(|(_, file)| file.reached.values());
+        blocks.chain(self.lines.values()).chain(self.assertions.values())
+    }
+
+    /// Reads the files that count, the largest first.
+    pub(crate) fn mapped_files(&self) -> Vec<MappedFile<'_>> {
+        let files = self
+            .subjects()
+            .map(|(id, file)| MappedFile(file, mettle_debugger::code_map(&file.path, id)));
+        let mut files: Vec<_> = files.collect();
+        files.sort_by_key(|it| std::cmp::Reverse(it.0.blocks));
+        files
+    }
+
+    /// Returns the seeds in order, each with the number of things that it was the first to reach.
+    fn curve(&self) -> Vec<(u64, u64)> {
+        let mut new: BTreeMap<u64, u64> = self.seeds.iter().map(|seed| (*seed, 0)).collect();
+        self.firsts().for_each(|first| *new.entry(first.seed).or_default() += 1);
+        new.into_iter().collect()
+    }
+}
