@@ -5,10 +5,11 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io;
+use std::os::fd::AsFd as _;
 use std::os::unix::ffi::{OsStrExt as _, OsStringExt as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Component, Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use serde::{Deserialize, Serialize};
 
@@ -108,6 +109,12 @@ pub fn resolve(path: &Path) -> PathBuf {
     Path::new(&std::env::var_os(CALLER_DIRECTORY).unwrap_or_default()).join(path)
 }
 
+/// Returns whether a test that is started with these arguments finds its standard output on its standard input. That
+/// keeps libtest's first lines out of a JSON object.
+pub fn is_output_parked(arguments: &[OsString]) -> bool {
+    arguments.iter().any(|argument| argument == "--json")
+}
+
 /// If an argument after the first is a directory with a `program.json`, replaces this process with that program, which
 /// carries out the command. Returns the error if that fails.
 pub fn delegate(tool: &str, arguments: &[OsString]) -> Option<String> {
@@ -126,8 +133,11 @@ pub fn delegate(tool: &str, arguments: &[OsString]) -> Option<String> {
         // The test has its own working directory.
         let mut arguments = arguments.to_vec();
         arguments[at] = report.into();
-        Err(program
-            .command(&arguments)
+        let mut command = program.command(&arguments);
+        if is_output_parked(&arguments) {
+            command.stdin(io::stdout().as_fd().try_clone_to_owned()?).stdout(Stdio::null());
+        }
+        Err(command
             .env(CALLER_COMMAND, tool)
             .env(CALLER_DIRECTORY, std::env::current_dir()?)
             .exec())

@@ -81,6 +81,7 @@ pub fn course(
         timeline.faults_without_switches().filter(|it| it.start_ns <= until_ns).collect();
     // Those that lasted into the evidence matter most, and among them the latest.
     faults.sort_by_key(|it| (it.end_ns.unwrap_or(it.start_ns).min(from_ns), it.start_ns));
+    let precedes_faults = faults.is_empty() && timeline.faults_without_switches().next().is_some();
     let kinds = [
         (faults.into_iter().map(fault).collect(), FAULTS_MAX, "more fault"),
         (leaders(timeline, until_ns), LEADERS_MAX, "earlier election"),
@@ -95,7 +96,7 @@ pub fn course(
     if !omitted.is_empty() {
         events.push(TimelineEvent::new(
             first_ns,
-            format!("(from here on, the page has {})", omitted.join(" and ")),
+            format!("(left out here, and shown on the page: {})", omitted.join(" and ")),
         ));
     }
     let describe = |it: &&Operation<'_>| {
@@ -114,6 +115,8 @@ pub fn course(
     };
     let mut operations: Vec<TimelineEvent> = shown.iter().map(describe).collect();
     events.append(&mut operations);
+    let before_faults = || TimelineEvent::new(until_ns, "(no fault has begun yet)".to_owned());
+    events.extend(precedes_faults.then(before_faults));
     events.sort_by_key(|event| event.at_ns);
     events
 }
@@ -244,6 +247,9 @@ mod tests {
         };
         let story =
             story(&Timeline { faults: (1..=9).map(span).collect(), ..Timeline::default() }, 50);
-        assert_eq!(story[..2], ["(from here on, the page has 3 more faults)", "fault: kill m4"]);
+        assert_eq!(
+            story[..2],
+            ["(left out here, and shown on the page: 3 more faults)", "fault: kill m4"]
+        );
     }
 }

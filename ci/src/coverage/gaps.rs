@@ -46,7 +46,9 @@ impl Visit<'_> for Functions {
 /// Returns the number of missed lines in each function that has any, and its place.
 fn gaps(file: &File) -> Vec<(usize, String)> {
     let mut functions = Functions(Vec::new());
-    syn::parse_file(&file.text).iter().for_each(|parsed| functions.visit_file(parsed));
+    if let Ok(parsed) = syn::parse_file(&file.text) {
+        functions.visit_file(&parsed);
+    }
     let gap = |(name, lines): (String, RangeInclusive<usize>)| {
         let missed: Vec<usize> =
             file.lines.range(lines).filter(|it| !it.1).map(|it| *it.0).collect();
@@ -57,9 +59,11 @@ fn gaps(file: &File) -> Vec<(usize, String)> {
 
 pub(super) fn table(files: &[File]) -> String {
     let mut text = String::new();
+    // The test bed of the Raft core is not part of the server.
+    let files = files.iter().filter(|file| !file.path.contains("/testbed/"));
     for (cost, modules) in COSTS {
         let own = files
-            .iter()
+            .clone()
             .filter(|file| core_module(&file.path).is_some_and(|it| modules.contains(&it)));
         let mut gaps: Vec<_> = own.flat_map(gaps).collect();
         gaps.sort_by_key(|(missed, _)| std::cmp::Reverse(*missed));

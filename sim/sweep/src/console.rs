@@ -131,6 +131,13 @@ fn linked(text: &str, page: &str) -> String {
     text.replace(&*shown, &format!("\x1b]8;;file://{address}\x1b\\{shown}\x1b]8;;\x1b\\"))
 }
 
+/// In a test program that carries out a command, takes the standard output back from where the command has put it.
+pub fn reclaim_output(arguments: &[std::ffi::OsString]) {
+    if mettle_reports::program::is_output_parked(arguments) {
+        let _ = nix::unistd::dup2_stdout(std::io::stdin());
+    }
+}
+
 /// Prints a warning or an error on stderr.
 pub fn warn(text: &str) {
     let _ = writeln!(anstream::stderr(), "{}", printable(text));

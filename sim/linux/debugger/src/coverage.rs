@@ -36,6 +36,8 @@ impl CoverageRequest {
 pub struct FileHits {
     /// A hash of its blocks, which is the same on every machine.
     pub id: String,
+    /// Its file name, or the name by which it was started.
+    pub name: String,
     pub path: PathBuf,
     /// The number of all its blocks.
     pub blocks: u32,

@@ -1,5 +1,6 @@
 //! Lets a sweep watch which basic blocks of the nodes' programs and libraries run.
 
+use std::ffi::OsStr;
 use std::fs::File;
 use std::sync::{Arc, OnceLock};
 
@@ -7,8 +8,8 @@ use mettle_ptrace::{Blocks, Error, Guest, Program};
 
 use crate::view::View;
 
-/// Returns the blocks of a program, or with `true` of a library, if they are wanted.
-pub type FindBlocks = fn(&File, bool) -> Option<Arc<Blocks>>;
+/// Returns the blocks of a file, if they are wanted. A program comes with its first argument, and a library without.
+pub type FindBlocks = fn(&File, Option<&OsStr>) -> Option<Arc<Blocks>>;
 
 static FIND: OnceLock<FindBlocks> = OnceLock::new();
 
@@ -22,7 +23,8 @@ fn finder(view: &View) -> Option<FindBlocks> {
 }
 
 pub(crate) fn on_start(guest: &Guest, program: &Program, view: &View) -> Result<(), Error> {
-    let blocks = finder(view).and_then(|find| find(&File::open(&program.path).ok()?, false));
+    let blocks = finder(view)
+        .and_then(|find| find(&File::open(&program.path).ok()?, Some(program.args.first()?)));
     blocks.map_or(Ok(()), |blocks| guest.watch_program(&blocks))
 }
 
@@ -35,6 +37,6 @@ pub(crate) fn on_map(
     view: &View,
 ) -> Result<(), Error> {
     let is_code = access as i32 & libc::PROT_EXEC != 0 && flags as i32 & libc::MAP_SHARED == 0;
-    let blocks = finder(view).filter(|_| is_code).and_then(|find| find(file, true));
+    let blocks = finder(view).filter(|_| is_code).and_then(|find| find(file, None));
     blocks.map_or(Ok(()), |blocks| guest.watch_library(&blocks, address..address + len, offset))
 }

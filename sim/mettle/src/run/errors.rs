@@ -252,10 +252,17 @@ impl Run {
             None => "no fault was injected".to_owned(),
             Some(_) if self.system.is_engine() => HEALTHY_DISK.to_owned(),
             Some(last) => {
-                let ago = duration(last.end_ns.map_or(0, |end_ns| self.world.now_ns() - end_ns));
+                let deadline_ns = self.plan.traffic.deadline_ns;
+                let holds =
+                    if self.held_since(self.world.now_ns().saturating_sub(2 * deadline_ns)) > 0 {
+                        "; threads were held briefly around the call, which can expose a deadlock"
+                    } else {
+                        ""
+                    };
                 format!(
-                    "the last fault ({}) ended {ago} earlier, which is beyond {setting}",
-                    last.name,
+                    "the last fault ({}) had ended at {}, longer before than {setting}{holds}",
+                    last.name.replace('_', " "),
+                    time(last.end_ns.unwrap_or(self.world.now_ns())),
                     setting = self.system.rules.setting("recover_within")
                 )
             }

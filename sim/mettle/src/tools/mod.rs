@@ -165,6 +165,7 @@ impl Test {
                 isolated::main(self.system, site, member)
             }
             Some(arguments) => {
+                mettle_sweep::console::reclaim_output(&arguments);
                 if let Ok(tool) = std::env::var(program::CALLER_COMMAND) {
                     crate::report::TOOL.get_or_init(|| tool.leak());
                 }

@@ -52,6 +52,7 @@ pub fn mettle_command(words: &[OsString], extras: CommandExtras) -> u8 {
             )
         });
     }
+    mettle_sweep::console::reclaim_output(&arguments);
     main(&arguments, extras.init)
 }
 

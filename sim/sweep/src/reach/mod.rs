@@ -66,16 +66,11 @@ impl First {
 
 #[derive(Debug)]
 struct CodeFile {
+    name: String,
     path: PathBuf,
     blocks: u32,
     is_subject: bool,
     reached: BTreeMap<u32, First>,
-}
-
-impl CodeFile {
-    fn name(&self) -> String {
-        self.path.file_name().unwrap_or_default().to_string_lossy().into_owned()
-    }
 }
 
 /// What all runs have reached.
@@ -119,8 +114,9 @@ impl Reach {
             First { seed, needed_fault, needed_feedback }
         };
         self.has_control |= run.is_control;
-        for FileHits { id, path, blocks, is_subject, hits } in &run.files {
+        for FileHits { id, name, path, blocks, is_subject, hits } in &run.files {
             let new = || CodeFile {
+                name: name.clone(),
                 path: path.clone(),
                 blocks: *blocks,
                 is_subject: false,

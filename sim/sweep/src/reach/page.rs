@@ -25,7 +25,7 @@ impl Reach {
         }
         let mut html = format!("<section><h2>What the runs reached</h2>{}", self.chart());
         for MappedFile(file, map) in files {
-            let (name, reached) = (xml(&file.name()), file.reached.len());
+            let (name, reached) = (xml(&file.name), file.reached.len());
             let share = percent(reached, file.blocks as usize);
             let _ = write!(
                 html,

@@ -10,6 +10,7 @@ fn reach(blocks: &[u32]) -> RunReach {
     let hits = blocks.iter().map(|index| (*index, u64::from(*index))).collect();
     let file = FileHits {
         id: "a".into(),
+        name: "server".into(),
         path: "/absent/server".into(),
         blocks: 10,
         is_subject: true,

@@ -56,7 +56,7 @@ impl Reach {
         let late = &curve[curve.len() - curve.len().div_ceil(4)..];
         let late_additions = late.iter().map(|(_, new)| new).sum();
         let share = |(_, file): (_, &CodeFile)| Share {
-            name: file.name(),
+            name: file.name.clone(),
             path: file.path.clone(),
             blocks: file.blocks,
             reached: file.reached.len() as u32,

@@ -61,8 +61,7 @@ impl Tracker {
     /// Returns the names of `--cover` that no node has loaded a file for.
     pub(crate) fn unmatched_names(&self) -> Vec<&str> {
         let reach = self.reach();
-        let is_matched =
-            |name: &&str| reach.files.values().any(|file| file.name().starts_with(name));
+        let is_matched = |name: &&str| reach.files.values().any(|file| file.name.starts_with(name));
         self.request.names.iter().map(String::as_str).filter(|name| !is_matched(name)).collect()
     }
 }

@@ -43,32 +43,26 @@ struct State {
 
 enum Entry {
     /// Something that the operator or the relay does.
-    Step(String),
+    Step(Option<Member>, String),
     /// Something that follows from a step, such as an exit.
-    Remark(String),
+    Remark(Option<Member>, String),
     Message(Message),
 }
 
 impl Entry {
     fn text(&self) -> String {
         match self {
-            Entry::Step(text) | Entry::Remark(text) => cut(text, ENTRY_CHARS),
+            Entry::Step(_, text) | Entry::Remark(_, text) => cut(text, ENTRY_CHARS),
             Entry::Message(message) => cut(&message.to_string(), ENTRY_CHARS),
         }
     }
 
     fn member(&self) -> Option<Member> {
         match self {
-            Entry::Step(text) | Entry::Remark(text) => first_member(text),
+            Entry::Step(member, _) | Entry::Remark(member, _) => *member,
             Entry::Message(message) => message.member(),
         }
     }
-}
-
-/// Returns the first member that a text names.
-pub(crate) fn first_member(text: &str) -> Option<Member> {
-    let words = text.split(|it: char| !it.is_alphanumeric());
-    words.filter_map(|it| it.strip_prefix('m')?.parse().ok()).find(|it| *it > 0).map(Member::new)
 }
 
 fn downtime(member: Member, from_ns: u64, to_ns: u64) -> Annotation {
@@ -130,11 +124,11 @@ impl Transcript {
         let (mut room, mut events) = ([2, 3, requests, responses], Vec::new());
         for (entry_ns, entry) in state.entries.iter().rev().filter(|it| it.0 <= at_ns) {
             let kind = match entry {
-                Entry::Step(_) if room[0] > 0 && named.is_some() && entry.member() == named => 0,
+                Entry::Step(..) if room[0] > 0 && named.is_some() && entry.member() == named => 0,
                 _ if *entry_ns < part.start_ns => continue,
-                Entry::Step(_) => 1,
+                Entry::Step(..) => 1,
                 Entry::Message(it) if !it.is_from_proxy() => 2 + usize::from(!it.is_request()),
-                Entry::Message(_) | Entry::Remark(_) => continue,
+                Entry::Message(_) | Entry::Remark(..) => continue,
             };
             if room[kind] > 0 {
                 room[kind] -= 1;
@@ -178,12 +172,12 @@ impl Writer {
         }
     }
 
-    pub(crate) fn step(&self, text: String) {
-        self.add(Entry::Step(text));
+    pub(crate) fn step(&self, member: impl Into<Option<Member>>, text: String) {
+        self.add(Entry::Step(member.into(), text));
     }
 
-    pub(crate) fn remark(&self, text: String) {
-        self.add(Entry::Remark(text));
+    pub(crate) fn remark(&self, member: impl Into<Option<Member>>, text: String) {
+        self.add(Entry::Remark(member.into(), text));
     }
 
     /// Records that a member of a drill has started or stopped.
@@ -200,7 +194,9 @@ impl Writer {
         if self.trace.is_listed() {
             let (topic, text) = match &entry {
                 Entry::Message(message) => (trace::Topic::Rpc, message.to_string()),
-                Entry::Step(text) | Entry::Remark(text) => (trace::Topic::Fault, text.clone()),
+                Entry::Step(_, text) | Entry::Remark(_, text) => {
+                    (trace::Topic::Fault, text.clone())
+                }
             };
             self.trace.tell(now_ns, entry.member(), topic, format_args!("{text}"));
         }
@@ -231,13 +227,12 @@ mod tests {
     fn a_course_has_the_start_of_the_member_that_fails() {
         let writer = writer();
         writer.begin(1, "recovery_drill", "found".to_owned());
-        writer.step("start m33".to_owned());
-        writer.step("start m32".to_owned());
+        writer.step(Member::new(33), "start m33".to_owned());
+        writer.step(Member::new(32), "start m32".to_owned());
         writer.begin(1, "recovery_drill", "damage@9".to_owned());
-        (1..=5).for_each(|it| writer.step(format!("write {it} at m31")));
-        writer.remark("m33 exited".to_owned());
-        let course =
-            writer.transcript.course(u64::MAX, first_member("a member: m33 does not serve"));
+        (1..=5).for_each(|it| writer.step(Member::new(31), format!("write {it} at m31")));
+        writer.remark(Member::new(33), "m33 exited".to_owned());
+        let course = writer.transcript.course(u64::MAX, Some(Member::new(33)));
         let course: Vec<_> = course.iter().map(|it| &it.words).collect();
         assert_eq!(course, ["start m33", "write 3 at m31", "write 4 at m31", "write 5 at m31"]);
         assert_eq!(writer.transcript.course(0, None), []);

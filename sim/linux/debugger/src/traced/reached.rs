@@ -1,6 +1,7 @@
 //! Collects the basic blocks that a run reaches in the programs of its nodes.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::os::fd::AsRawFd as _;
@@ -23,6 +24,7 @@ static REQUEST: OnceLock<CoverageRequest> = OnceLock::new();
 
 struct Watched {
     id: String,
+    name: String,
     is_named: bool,
     blocks: Arc<Blocks>,
     /// How much of the sweep's list of reached blocks has been read.
@@ -41,10 +43,12 @@ pub fn begin_coverage(request: CoverageRequest) {
     mettle_exec::watch_blocks(find);
 }
 
-fn find(file: &File, is_library: bool) -> Option<Arc<Blocks>> {
+fn find(file: &File, started_as: Option<&OsStr>) -> Option<Arc<Blocks>> {
+    let is_library = started_as.is_none();
     let request = REQUEST.get().filter(|it| !is_library || !it.names.is_empty())?;
     let path = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()?;
-    let name = path.file_name()?.to_string_lossy();
+    // Debian's `redis-server` is a link to `redis-check-rdb`.
+    let name = started_as.map_or(&*path, Path::new).file_name()?.to_string_lossy().into_owned();
     let is_named = request.names.iter().any(|it| name.starts_with(it));
     let is_runtime =
         RUNTIMES.contains(&name.trim_end_matches(|it: char| it.is_ascii_digit() || it == '.'));
@@ -56,7 +60,7 @@ fn find(file: &File, is_library: bool) -> Option<Arc<Blocks>> {
         let bytes = stored_blocks(path, &request.directory)?;
         let Division { offsets, first_bytes, .. } = Division::from_bytes(&bytes);
         let blocks = Arc::new(Blocks::new(offsets, first_bytes));
-        let mut watched = Watched { id: id_of(&bytes), is_named, blocks, learned_bytes: 0 };
+        let mut watched = Watched { id: id_of(&bytes), name, is_named, blocks, learned_bytes: 0 };
         watched.learn(request);
         Some(watched)
     });
@@ -104,9 +108,10 @@ pub fn refresh_coverage() {
 /// Returns the blocks that this run has reached, and that the sweep did not know.
 pub fn reached_blocks() -> Vec<FileHits> {
     let hits = |(path, watched): (&PathBuf, &Option<Watched>)| {
-        let Watched { id, is_named, blocks, .. } = watched.as_ref()?;
+        let Watched { id, name, is_named, blocks, .. } = watched.as_ref()?;
         Some(FileHits {
             id: id.clone(),
+            name: name.clone(),
             path: path.clone(),
             blocks: blocks.count(),
             is_subject: *is_named || blocks.has_listened(),

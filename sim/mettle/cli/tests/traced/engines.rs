@@ -91,7 +91,10 @@ fn a_sound_engine_survives_its_crash_points() {
 fn only_a_single_process_hides_a_lost_write_and_its_summary_says_so() {
     let kill = "kind = 'kill'\nat = '900ms'\nfor = '50ms'";
     let sim = brief(Sim::engine::<Forgetful>(1), 1, &[kill]).keys(1).without_holds();
-    failure(sim.clone(), &["linearizability"]);
+    let report = failure(sim.clone(), &["linearizability"]).report;
+    let mut replay = std::process::Command::new(env!("CARGO_BIN_EXE_mettle"));
+    let json = replay.arg("replay").arg(report).arg("--json").output().unwrap().stdout;
+    assert_eq!(serde_json::from_slice::<serde_json::Value>(&json).unwrap()["result"], "broken");
     assert_has(
         &sim.single_process().try_run().unwrap().to_string(),
         &["note         single process: "],

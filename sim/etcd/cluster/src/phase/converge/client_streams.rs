@@ -68,7 +68,7 @@ async fn fail_over(run: &RunContext, client: &Client, members: &[Member]) -> Opt
     let id = client.first(&mut responses, LIMIT_NS).await.ok()?.header?.member_id;
     let member = members[ids.iter().position(|it| *it == id)?];
     let (from_ns, elections) = (client.now_ns(), run.observer.leader_changes());
-    run.transcript().step(format!("cut the link between the proxy and {member}"));
+    run.transcript().step(member, format!("cut the link between the proxy and {member}"));
     net.inject(CUT, Host::Member(member), Host::Client(ClientNumber::PROXY), LinkFault::Cut);
     // The probe in progress and the next take at most 1.6 request timeouts.
     let ended = client.first(&mut responses, 2 * request_timeout_ns(run)).await;

@@ -219,10 +219,13 @@ impl Drill {
             RestoreOptions { bump: self.pick(&[0, 0, 0, 0, 1, 1000]), drops_auth: self.one_in(4) };
         let contents = self.contents[&0].clone().restored(options.bump, options.drops_auth);
         let auth = if options.drops_auth { "drops" } else { "keeps" };
-        self.step(format!(
-            "back up {source} for a restore that adds {} revisions and {auth} the users",
-            options.bump
-        ));
+        self.step(
+            source,
+            format!(
+                "back up {source} for a restore that adds {} revisions and {auth} the users",
+                options.bump
+            ),
+        );
         self.write().await?;
         Ok(Backup { file, options, contents })
     }
@@ -253,10 +256,10 @@ impl Drill {
         if loses_wal {
             self.disks().lose(self.operator.fault, spare, FileClass::Wal);
         }
-        self.step(format!(
-            "{} the directory of {source}",
-            if salvages { "salvage" } else { "save" }
-        ));
+        self.step(
+            source,
+            format!("{} the directory of {source}", if salvages { "salvage" } else { "save" }),
+        );
         let (check, saved) = if salvages {
             (BACKUP_SALVAGED, self.operator.salvage(source, spare).await)
         } else {
@@ -293,7 +296,7 @@ impl Drill {
         self.found_with_quorum();
         let is_used = self.node(member).is_running && self.one_in(4);
         self.stop(&[member]).await;
-        self.step(format!("restore {member} as history {history}"));
+        self.step(member, format!("restore {member} as history {history}"));
         self.operator.set_flags(member, flags.clone());
         if is_used && self.operator.restore(member, &backup.file, backup.options).await.is_ok() {
             return Err((

@@ -59,7 +59,7 @@ impl Drill {
 
     /// While watchers catch up, gives the id of one to a watcher of another key.
     async fn replace_watcher(&mut self, at: Member, chosen: usize, revisions: &[i64]) -> Outcome {
-        self.step(format!("replace one of {ITEMS} watchers that catch up at {at}"));
+        self.step(at, format!("replace one of {ITEMS} watchers that catch up at {at}"));
         let request =
             |id: usize, item: usize| create(1 + id as i64, key(item % ITEMS).into(), revisions[0]);
         let (requests, listener) = self.watch(at, request(0, 0));
@@ -96,9 +96,10 @@ impl Drill {
 
     /// While reads and writes wait for a quorum, drops one of each.
     async fn cancel_request(&mut self, at: Member, chosen: usize) -> Outcome {
-        self.step(format!(
-            "cancel one of {ITEMS} reads and one of {ITEMS} writes that wait at {at}"
-        ));
+        self.step(
+            at,
+            format!("cancel one of {ITEMS} reads and one of {ITEMS} writes that wait at {at}"),
+        );
         self.isolate(at, LinkFault::Clog);
         let begin = |item| {
             let write = pb::PutRequest { prev_kv: true, ..put(&key(item), 0) };
@@ -126,7 +127,7 @@ impl Drill {
 
     /// Lets compactions overtake each other, and drops one.
     async fn cancel_compaction(&mut self, at: Member, chosen: usize, revisions: &[i64]) -> Outcome {
-        self.step(format!("cancel one of {ITEMS} compactions that run at {at}"));
+        self.step(at, format!("cancel one of {ITEMS} compactions that run at {at}"));
         let begin = |item: usize| {
             let revision = revisions[3 * item + 1];
             (revision, self.begin(at, pb::CompactionRequest { revision, physical: true }))
@@ -153,7 +154,7 @@ impl Drill {
 
     /// While leases expire together, revokes one and grants its id again.
     async fn replace_lease(&mut self, at: Member, chosen: usize) -> Outcome {
-        self.step(format!("replace one of {ITEMS} leases that expire together, through {at}"));
+        self.step(at, format!("replace one of {ITEMS} leases that expire together, through {at}"));
         let (id, mut ttl_s) = (|item: usize| FIRST_LEASE + item as i64, 0);
         for item in 0..ITEMS {
             ttl_s = self

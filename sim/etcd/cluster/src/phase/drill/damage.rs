@@ -53,7 +53,7 @@ impl Drill {
                 OldCopy => self.put_back(member, &images[&member]),
                 _ => continue,
             }
-            self.step(format!("damage {member} ({})", describe(kind)));
+            self.step(member, format!("damage {member} ({})", describe(kind)));
             self.node(member).directory = kind;
             let flags = self.operator.flags(member);
             // With stale flags, empty members could form a cluster before a peer reaches them.
@@ -113,7 +113,7 @@ impl Drill {
             *self.node(member) = Node { directory: Directory::Readmitted, ..nodes[&member] };
         }
         self.stop(&group).await;
-        self.step("put back all copies".to_owned());
+        self.step(None, "put back all copies".to_owned());
         self.contents = contents;
         self.begin_epoch();
         for (member, image) in images {
@@ -136,7 +136,7 @@ impl Drill {
         // A graceful stop leaves the writes in the state as well as in the WAL.
         self.stop_by(member, Stop::Graceful).await;
         self.stop(&others).await;
-        self.step(format!("put back the copies of all but {member}"));
+        self.step(None, format!("put back the copies of all but {member}"));
         self.begin_epoch();
         for (other, image) in images {
             self.put_back(other, &image);
@@ -150,15 +150,15 @@ impl Drill {
         if self.one_in(3)
             || !disks.with(member, |it, now_ns| corrupt_before(it, now_ns, fault, marker, valid))
         {
-            self.step(format!("delete the WAL of {member}"));
+            self.step(member, format!("delete the WAL of {member}"));
             disks.lose(fault, member, FileClass::Wal);
         } else if self.one_in(2) {
-            self.step(format!("corrupt the WAL of {member}, and delete its state"));
+            self.step(member, format!("corrupt the WAL of {member}, and delete its state"));
             disks.lose(fault, member, FileClass::State);
             // That also deletes the record of an earlier force, so the flag would be refused.
             self.operator.set_force(member, false);
         } else {
-            self.step(format!("corrupt the WAL of {member}"));
+            self.step(member, format!("corrupt the WAL of {member}"));
         }
         self.node(member).directory = WalLost;
         // It accepts another history only from the peers in its `members` file, and would wait without that.

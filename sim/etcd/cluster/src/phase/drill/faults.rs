@@ -158,19 +158,19 @@ impl Faults {
 impl Drill {
     /// Breaks the links between a member and its peers. Its clients still reach it.
     pub(super) fn isolate(&mut self, member: Member, fault: LinkFault) {
-        self.step(format!("cut {member} off"));
+        self.step(member, format!("cut {member} off"));
         cut_off(&self.run.environment, &[member], fault);
     }
 
     pub(super) fn reconnect(&mut self) {
-        self.step("repair the network".to_owned());
+        self.step(None, "repair the network".to_owned());
         self.run.environment.net.heal(ISOLATION);
     }
 
     /// Makes a member the leader, cuts it off, and gives its log a tail that no peer has. Those entries change no key,
     /// so it does not matter whether they are ever committed.
     pub(super) async fn diverge(&mut self, member: Member) -> Outcome {
-        self.step(format!("let {member} lead, and append entries that reach no peer"));
+        self.step(member, format!("let {member} lead, and append entries that reach no peer"));
         let status = self.served(member, self.at(member).call(pb::StatusRequest {})).await?;
         let transfer =
             pb::MoveLeaderRequest { target_id: status.header.unwrap_or_default().member_id };
@@ -214,10 +214,10 @@ impl Drill {
             return Ok(());
         }
         let names: Vec<_> = peers.iter().map(Member::to_string).collect();
-        self.step(format!(
-            "cut {} off after the effect `{effect}` of the others",
-            names.join(" and ")
-        ));
+        self.step(
+            None,
+            format!("cut {} off after the effect `{effect}` of the others", names.join(" and ")),
+        );
         self.run.ledger.count("drill: peers go away during a repair".to_owned(), 1);
         for &member in damaged {
             if !self.faults.one_in(6) {

@@ -102,7 +102,7 @@ impl Drill {
         if self.followers.is_some() {
             return;
         }
-        self.step("attach a watcher, an informer and a proxy".to_owned());
+        self.step(None, "attach a watcher, an informer and a proxy".to_owned());
         let election_ms = self.election_ns / 1_000_000;
         let [env, host] =
             [CLIENT, PROXY].map(|it| ClientEnv { election_ms, ..self.run.client_env(it) });

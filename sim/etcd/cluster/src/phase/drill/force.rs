@@ -153,7 +153,10 @@ impl Drill {
         stopped.truncate(stopped.len() - kept);
         self.stop(&stopped).await;
         self.pause(5 * self.election_ns).await;
-        self.step(format!("start {member} with --force-new-cluster, and again whenever it exits"));
+        self.step(
+            member,
+            format!("start {member} with --force-new-cluster, and again whenever it exits"),
+        );
         self.boot(member);
         self.node(member).is_running = true;
         self.pause(2 * SECOND + 4 * self.election_ns).await;
@@ -171,7 +174,7 @@ impl Drill {
             self.rearm(member).await?;
         }
         self.stop(&self.all()).await;
-        self.step("start all data members with --force-new-cluster".to_owned());
+        self.step(None, "start all data members with --force-new-cluster".to_owned());
         let spread_ns = self.pick(&[1, self.election_ns / 10, self.election_ns]);
         for member in self.shuffled(members.clone()) {
             self.separate_from_checks(member);
@@ -226,7 +229,7 @@ impl Drill {
     pub(super) async fn force_history_of(&mut self, member: Member) -> Outcome {
         if self.has_spent_force(member) {
             self.stop(&self.running()).await;
-            self.step(format!("start {member} once without --force-new-cluster"));
+            self.step(member, format!("start {member} once without --force-new-cluster"));
             self.operator.set_force(member, false);
             self.boot(member);
             self.pause(2 * SECOND).await;
@@ -246,7 +249,7 @@ impl Drill {
 
     /// Starts a member with the flag. It stays set, which must be harmless once it has applied.
     async fn start_forced(&mut self, member: Member) -> Outcome {
-        self.step(format!("force {member}"));
+        self.step(member, format!("force {member}"));
         self.operator.set_force(member, true);
         self.situation.forced = Some(member);
         self.separate_from_checks(member);

@@ -152,7 +152,7 @@ impl Drill {
         let mut receivers = self.situation.select(|it| it.is_running && it.role != Role::Arbiter);
         receivers.retain(|it| *it != member || row != Row::Remove);
         let at = self.pick(&receivers);
-        self.step(format!("{} for {member} at {at}", row.text()));
+        self.step(member, format!("{} for {member} at {at}", row.text()));
         self.run.ledger.count(row.counter(), 1);
         let refusal = if let Expected::Refused(text) = row.expected() { Some(text) } else { None };
         let check = if refusal.is_some() { MUST_REFUSE } else { MUST_SERVE };

@@ -477,12 +477,12 @@ impl Drill {
         &self.run.environment.disk
     }
 
-    fn step(&mut self, text: String) {
+    fn step(&mut self, member: impl Into<Option<Member>>, text: String) {
         if self.is_over {
             return;
         }
         self.is_cancelled.set(self.run.environment.streams.has_forked(self.run.now_ns()));
-        self.transcript.step(text.clone());
+        self.transcript.step(member, text.clone());
         self.steps.push(text);
     }
 

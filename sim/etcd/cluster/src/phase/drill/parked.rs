@@ -59,7 +59,7 @@ impl Drill {
         let mut peers = self.situation.select(Node::is_data_voter);
         peers.retain(|peer| *peer != member);
         let peer = self.pick(&peers);
-        self.step(format!("park waiting calls and streams on {member}"));
+        self.step(member, format!("park waiting calls and streams on {member}"));
         let start = self.mark(peer, self.run.now_ns()).await?.revision + 1;
         let mut queues = [self.queue(peer, LOCK).await?, self.queue(peer, ELECTION).await?];
         let lock = self.begin(member, LockRequest { name: LOCK.into(), lease: queues[0].waiter });

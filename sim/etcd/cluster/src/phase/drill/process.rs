@@ -50,7 +50,7 @@ impl Drill {
             self.run.sleep_ns(duration_ns.min(POLL_NS)).await;
             for member in self.running() {
                 if let Some(effect) = self.faults.take_crash(member) {
-                    self.step(format!("{member} crashes after the effect `{effect}`"));
+                    self.step(member, format!("{member} crashes after the effect `{effect}`"));
                     self.run.ledger.count(format!("drill: crash after {effect}"), 1);
                     self.operator.kill(&[member]);
                     if self.situation.forced == Some(member) && self.has_spent_force(member) {
@@ -58,7 +58,7 @@ impl Drill {
                     }
                     self.restart(member).await;
                 } else if let Some(reason) = self.operator.machines.reap(member) {
-                    self.transcript.remark(format!("{member} exited: {reason}"));
+                    self.transcript.remark(member, format!("{member} exited: {reason}"));
                     let is_repair = reason.contains(RESTARTS);
                     self.exits.push((member, reason));
                     if is_repair {
@@ -77,11 +77,11 @@ impl Drill {
     async fn restart(&mut self, member: Member) {
         let usual = self.operator.flags(member);
         if let Some(flags) = self.tamper(member).await {
-            self.step(format!("change the flags of {member} for one start"));
+            self.step(member, format!("change the flags of {member} for one start"));
             self.operator.set_flags(member, flags);
         }
         let flags = self.operator.flags(member).args(member, 1)[5..].join(" ");
-        self.transcript.remark(format!("{member} has the flags {flags}"));
+        self.transcript.remark(member, format!("{member} has the flags {flags}"));
         self.boot(member);
         self.operator.set_flags(member, usual);
     }
@@ -89,7 +89,7 @@ impl Drill {
     /// Starts a member. A crash sometimes interrupts its startup.
     pub(super) async fn start(&mut self, member: Member) {
         let node = *self.node(member);
-        self.step(format!("start {member} ({}, {})", node.role, describe(node.directory)));
+        self.step(member, format!("start {member} ({}, {})", node.role, describe(node.directory)));
         // Each start raises the boot count, by which peers detect an old copy.
         // A force that is refused for good says so only once.
         let is_refused_once = self.situation.forced == Some(member) && !self.running().is_empty();
@@ -103,7 +103,7 @@ impl Drill {
             self.run.sleep_ns(self.stream.below(within_ns)).await;
             let how = self.pick(&[Stop::Kill, Stop::PowerLoss]);
             self.stop_by(member, how).await;
-            self.step(format!("restart {member}"));
+            self.step(member, format!("restart {member}"));
             self.boot(member);
         }
         self.node(member).is_running = true;
@@ -113,7 +113,7 @@ impl Drill {
     pub(super) async fn crash(&mut self, member: Member) {
         let how = self.faults.pick(&[Stop::Kill, Stop::PowerLoss]);
         self.stop_by(member, how).await;
-        self.step(format!("restart {member}"));
+        self.step(member, format!("restart {member}"));
         self.restart(member).await;
         self.node(member).is_running = true;
     }
@@ -133,11 +133,14 @@ impl Drill {
         self.operator.client.disconnect(member);
         self.faults.disarm(member);
         self.faults.take_crash(member);
-        self.step(match how {
-            Stop::Graceful => format!("stop {member}"),
-            Stop::Kill => format!("kill {member}"),
-            Stop::PowerLoss => format!("cut the power of {member}"),
-        });
+        self.step(
+            member,
+            match how {
+                Stop::Graceful => format!("stop {member}"),
+                Stop::Kill => format!("kill {member}"),
+                Stop::PowerLoss => format!("cut the power of {member}"),
+            },
+        );
         match how {
             Stop::Graceful => self.operator.stop(&[member]).await,
             Stop::Kill => self.operator.kill(&[member]),

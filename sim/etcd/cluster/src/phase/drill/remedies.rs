@@ -167,7 +167,7 @@ impl Drill {
     async fn carry_out(&mut self, remedy: &Remedy, mut procedure: Procedure) -> Outcome {
         let Remedy { steps, discards, text, .. } = remedy;
         let reader = procedure.reader;
-        self.step(format!("follow the advice of {reader} ({text})"));
+        self.step(reader, format!("follow the advice of {reader} ({text})"));
         self.run.ledger.count(format!("drill remedy: {text}"), 1);
         let moves = |step: &Step| matches!(step, Step::MoveThis | Step::MoveOthers | Step::MoveAll);
         if steps.iter().any(moves) && !discards {
@@ -248,7 +248,7 @@ impl Drill {
                 self.check_kept(member, &self.contents[&node.history])?;
             }
             procedure.moved.entry(member).or_insert(node);
-            self.step(format!("move the directory of {member} away"));
+            self.step(member, format!("move the directory of {member} away"));
             self.discard(&[member]).await;
         }
         Ok(())

@@ -26,7 +26,7 @@ impl Drill {
         let node = *self.node(member);
         self.stop(&[member]).await;
         self.wipe(member);
-        self.step(format!("give the address of {member} to a new cluster with {partner}"));
+        self.step(member, format!("give the address of {member} to a new cluster with {partner}"));
         for machine in pair {
             self.operator.machines.roles.insert(machine, Role::Data);
             self.separate_from_checks(machine);

@@ -69,7 +69,7 @@ impl Drill {
         } else {
             self.draw_damage(member, &mut after)
         };
-        self.step(format!("give {member} {what}"));
+        self.step(member, format!("give {member} {what}"));
         self.replace_files(member, &before, &after).await;
         (is_plain && self.faults.one_in(2)).then(|| self.draw_flags(member))
     }

@@ -53,7 +53,7 @@ impl Drill {
                 Expected::Waits => "wait",
                 Expected::Refused(_) => "be refused",
             };
-            self.transcript.remark(format!("{member} ({}) must {due}", row.text()));
+            self.transcript.remark(member, format!("{member} ({}) must {due}", row.text()));
             self.run.ledger.count(row.counter(), 1);
             if self.node(member).is_alone() && rows.len() > 1 {
                 self.pause(NOTICE_NS).await;

@@ -38,7 +38,7 @@ impl Drill {
 
     /// Writes through a member. What it then serves is expected of its history from now on.
     pub(super) async fn write_at(&mut self, at: Member) -> Outcome {
-        self.step(format!("write at {at}"));
+        self.step(at, format!("write at {at}"));
         let (history, now_ns) = (self.node(at).history, self.run.now_ns());
         let mut stream =
             self.run.environment.streams.open("drill writes", self.stream.below(1 << 32), 0);

@@ -111,7 +111,7 @@ async fn run(run: &RunContext, clients: &NodeHandle) {
     }
     let (transcript, baseline) = (run.transcript(), Step { name: "baseline", position: None });
     transcript.begin(EPILOGUE_ID, EPILOGUE.name, baseline.to_string());
-    transcript.step("all clients vanish".to_owned());
+    transcript.step(None, "all clients vanish".to_owned());
     vanish(run, clients, Some(ClientNumber::PROXY));
     if has_proxy(run) {
         conduct(run, baseline, checks::PROXY_BASELINE, |it| {

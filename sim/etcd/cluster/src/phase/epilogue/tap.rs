@@ -138,13 +138,13 @@ impl Tap {
     /// Fails the next request for `method`, and forgets the earlier ones.
     pub(super) fn fail(&self, method: &'static str, mishap: Mishap) {
         self.take(method);
-        self.transcript.step(format!("the {TAP} will fail the next {method} with {mishap}"));
+        self.transcript.step(None, format!("the {TAP} will fail the next {method} with {mishap}"));
         self.state().next = Some((method, mishap));
     }
 
     /// Begins or ends an outage, which breaks all streams and declines all requests.
     pub(super) fn set_down(&self, is_down: bool) {
-        self.transcript.step(format!("the {TAP} is {}", if is_down { "down" } else { "up" }));
+        self.transcript.step(None, format!("the {TAP} is {}", if is_down { "down" } else { "up" }));
         self.state().is_down = is_down;
         if is_down {
             self.reset();
@@ -153,7 +153,7 @@ impl Tap {
 
     /// Holds back all watch responses until the result is dropped.
     pub(super) async fn hold(&self) -> OwnedRwLockWriteGuard<()> {
-        self.transcript.remark(format!("the {TAP} holds back watch responses for a moment"));
+        self.transcript.remark(None, format!("the {TAP} holds back watch responses for a moment"));
         self.events.clone().write_owned().await
     }
 

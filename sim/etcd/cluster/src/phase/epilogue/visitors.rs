@@ -61,7 +61,7 @@ async fn visit(rig: &Rig, server: Host) -> Checked<Option<Line>> {
         _ = &mut calls => {}
     }
     if rig.one_in(3) {
-        rig.run.transcript().step(format!("kill the {VISITOR}"));
+        rig.run.transcript().step(None, format!("kill the {VISITOR}"));
         rig.run.environment.net.kill(Host::Client(VISITOR));
         return Ok(None);
     }

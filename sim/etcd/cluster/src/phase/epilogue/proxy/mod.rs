@@ -67,7 +67,7 @@ pub(super) async fn start(rig: &Rig, config: ProxyOptions) -> Checked<Line> {
     let (prefix, namespace) = (config.cache_prefix.show(), config.namespace.show());
     rig.run
         .transcript()
-        .step(format!("start a proxy with cache prefix {prefix} and namespace {namespace}"));
+        .step(None, format!("start a proxy with cache prefix {prefix} and namespace {namespace}"));
     rig.tap.set_caller(PROXY);
     spawn(rig, config);
     rig.pause(1).await;
