@@ -1,8 +1,8 @@
 //! The protocol between a test and the child process that performs one run.
 
 use mettle_reports::excerpt::Excerpt;
+use mettle_sweep::RunReach;
 use mettle_sweep::child::Cost;
-use mettle_sweep::reach::RunReach;
 use mettle_world::member::Member;
 use mettle_world::trace::Window;
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 
 use crate::check::OF_HISTORY;
 use mettle_checker::history::Outcome;
+use mettle_sweep::RunReach;
 use mettle_sweep::command::verify::FailureRate;
-use mettle_sweep::reach::RunReach;
 use mettle_world::member::Member;
 use std::collections::BTreeMap;
 

@@ -44,7 +44,7 @@ pub use diff::first_difference;
 
 pub use limits::{Limit, Limits};
 pub use plan_size::PlanSize;
-pub use record::{Cause, Continuation, FileHashes, Outcome, RunRecord, WrittenFaults};
+pub use record::{Cause, Continuation, FileHashes, Outcome, RunReach, RunRecord, WrittenFaults};
 pub use requests::Requests;
 pub use sample_rate::SampleRate;
 pub use seeds::Seeds;

@@ -5,10 +5,9 @@ use mettle_reports::excerpt::Excerpt;
 use std::collections::BTreeMap;
 
 use mettle_checker::build::Build;
+use mettle_debugger::FileHits;
 use mettle_reports::verdict::{Bucket, Finding, Status, Verdict};
 use serde::{Deserialize, Serialize};
-
-use crate::reach::RunReach;
 
 /// The label of the row that says where the power was cut.
 pub(crate) const CRASH_POINT: &str = "crash point";
@@ -69,6 +68,21 @@ pub struct RunRecord {
     /// Is present if feedback has added the run. It then begins as the run of `seed` does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continuation: Option<Continuation>,
+}
+
+/// What one run has reached. All times are simulated (ns).
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct RunReach {
+    /// The blocks of the nodes' executables and libraries.
+    pub files: Vec<FileHits>,
+    /// When a node first printed each kind of line.
+    pub lines: BTreeMap<String, u64>,
+    /// When each `sometimes` assertion first held.
+    pub assertions: BTreeMap<String, u64>,
+    /// When the first fault began, if any did.
+    pub first_fault_ns: Option<u64>,
+    /// Whether it is the sweep's run without faults.
+    pub is_control: bool,
 }
 
 /// The place of a run that feedback has added.

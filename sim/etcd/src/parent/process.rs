@@ -8,8 +8,8 @@ use std::process::{Command, Output};
 use mettle_reports::commands::Commands;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
+use mettle_sweep::RunReach;
 use mettle_sweep::child::{self, Cost, Forward};
-use mettle_sweep::reach::RunReach;
 
 use super::program::current_binary;
 use super::{ChildResult, Judged, Program};

@@ -1,7 +1,7 @@
 //! Follows what the runs of a sweep reach, and makes the plans that continue the promising ones.
 
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use mettle_debugger::CoverageRequest;
@@ -10,9 +10,9 @@ use mettle_reports::commands::quoted;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
 use mettle_scenarios::time::SECOND;
-use mettle_sweep::Continuation;
 use mettle_sweep::flags::SweepFlags;
-use mettle_sweep::reach::{RunReach, Tracker};
+use mettle_sweep::reach::Tracker;
+use mettle_sweep::{Continuation, RunReach};
 use mettle_world::stream::Streams;
 
 use super::feedback::{Feedback, Lead};
@@ -24,6 +24,7 @@ use crate::{continuation, saved};
 
 /// A run is not continued from later than this, which also ends a chain of continuations (ns).
 const LATEST_NS: u64 = 120 * SECOND;
+const SAVED_PLANS_MAX: u64 = 1000;
 
 pub(super) struct Guide {
     pub(super) tracker: Tracker,
@@ -32,6 +33,7 @@ pub(super) struct Guide {
     feedback: Option<Mutex<Feedback>>,
     /// The command that runs a saved plan, without its path.
     run_plan: String,
+    saved_plans: AtomicU64,
 }
 
 impl Guide {
@@ -42,6 +44,7 @@ impl Guide {
             is_off: false.into(),
             feedback,
             run_plan,
+            saved_plans: 0.into(),
         }))
     }
 
@@ -106,15 +109,15 @@ impl Guide {
     }
 
     /// Saves the plan of a continuation, which no seed draws, and returns the command that runs it.
-    pub(super) fn save(
-        &self,
-        runner: &Runner,
-        plan: &Plan,
-        path: &Path,
-    ) -> std::io::Result<String> {
+    pub(super) fn save(&self, runner: &Runner, plan: &Plan, path: &Path) -> String {
+        if self.saved_plans.fetch_add(1, Relaxed) >= SAVED_PLANS_MAX {
+            return format!("# only the plans of {SAVED_PLANS_MAX} continuations are saved");
+        }
         let text = saved::print(plan, &runner.test.system, None);
-        mettle_output::write_with_parents(path, OutputKind::SavedPlan, text)?;
-        Ok(format!("{} {}", self.run_plan, quoted(path)))
+        match mettle_output::write_with_parents(path, OutputKind::SavedPlan, text) {
+            Ok(()) => format!("{} {}", self.run_plan, quoted(path)),
+            Err(error) => format!("# the plan of this continuation was not saved: {error}"),
+        }
     }
 
     /// Turns coverage off if it is why a plan has had another hash than `plain_hash`, and returns whether it is.

@@ -10,15 +10,16 @@ use mettle_scenarios::Plan;
 use mettle_sweep::child::Cost;
 use mettle_sweep::driver::{Identity, Shrunk, Subject};
 use mettle_sweep::flags::SweepFlags;
-use mettle_sweep::reach::{RunReach, Tracker};
+use mettle_sweep::reach::Tracker;
 use mettle_sweep::{
-    Cause, Continuation, CrashPoints, FileHashes, Outcome, RunRecord, digest, interrupt, known,
+    Cause, Continuation, CrashPoints, FileHashes, Outcome, RunReach, RunRecord, digest, interrupt,
+    known,
 };
 
 use super::feedback::Lead;
 use super::guide::Guide;
 use super::runner::Runner;
-use super::{Failure, Problem, cause, say};
+use super::{Failure, Problem, cause};
 use crate::executables::has_hash;
 use crate::job::{Job, Judged};
 
@@ -151,10 +152,7 @@ impl<'a> SeedRuns<'a> {
                 || matches!(&record.judged, Outcome::Verdict(it) if known::counted(it).next().is_some())
             {
                 let path = self.report_of(plan.seed, Some(&name)) + ".json";
-                match guide.save(self.runner, &plan, path.as_ref()) {
-                    Ok(command) => record.repro = command,
-                    Err(error) => say(&format!("warning: {error}")),
-                }
+                record.repro = guide.save(self.runner, &plan, path.as_ref());
             }
             records.push(record);
             if has_failed {

@@ -28,8 +28,8 @@ use std::time::Duration;
 
 use crate::console::Console;
 use crate::flags::SweepFlags;
-use crate::reach::{RunReach, Tracker};
-use crate::{FileHashes, Limits, Order, Outcome, RunRecord, Sweep, count, interrupt};
+use crate::reach::Tracker;
+use crate::{FileHashes, Limits, Order, Outcome, RunReach, RunRecord, Sweep, count, interrupt};
 use checkpoint::{CheckpointWriter, Header};
 pub use checkpoint::{Identity, is_of_etcd};
 use failures::ShrinkOutcome;

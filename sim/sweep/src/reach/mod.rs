@@ -18,31 +18,15 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use mettle_debugger::{CodeMap, FileHits};
-use serde::{Deserialize, Serialize};
 
 pub(crate) use lcov::print as print_lcov;
 pub use text::Totals;
 pub use tracker::Tracker;
 
-use crate::RunRecord;
+use crate::{RunReach, RunRecord};
 
 /// The most kinds of line that a sweep keeps. A program that prints its data may have any number.
 const LINES_MAX: usize = 10_000;
-
-/// What one run has reached. All times are simulated (ns).
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub struct RunReach {
-    /// The blocks of the nodes' executables and libraries.
-    pub files: Vec<FileHits>,
-    /// When a node first printed each kind of line.
-    pub lines: BTreeMap<String, u64>,
-    /// When each `sometimes` assertion first held.
-    pub assertions: BTreeMap<String, u64>,
-    /// When the first fault began, if any did.
-    pub first_fault_ns: Option<u64>,
-    /// Whether it is the sweep's run without faults.
-    pub is_control: bool,
-}
 
 /// How something was first reached.
 #[derive(Clone, Copy, Debug)]

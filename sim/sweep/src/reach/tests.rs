@@ -1,3 +1,5 @@
+//! Tests of what is new in a run, and of what the summary and the page make of it.
+
 use mettle_reports::verdict::Status;
 
 use super::*;

@@ -5,7 +5,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use mettle_debugger::CoverageRequest;
 use tempfile::TempDir;
 
-use super::{LINES_MAX, Reach, RunReach};
+use super::{LINES_MAX, Reach};
+use crate::RunReach;
 use crate::flags::SweepFlags;
 
 /// What the runs of a sweep have reached so far, in the order in which they ended.

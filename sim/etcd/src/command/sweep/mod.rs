@@ -15,8 +15,8 @@ use mettle_scenarios::{Plan, invocation};
 pub(super) use mettle_sweep::count;
 use mettle_sweep::driver::{self, Driver, Finished, Identity, Input, Output, Shrunk, Subject};
 use mettle_sweep::flags::{MergeFlags, OutputFlags, REPORTS, SweepFlags};
-use mettle_sweep::reach::{RunReach, Tracker};
-use mettle_sweep::{CrashPoints, Outcome, RunRecord, interrupt};
+use mettle_sweep::reach::Tracker;
+use mettle_sweep::{CrashPoints, Outcome, RunReach, RunRecord, interrupt};
 
 use super::load::warn_of_retired;
 use super::report_dir::{absolute, disambiguate, scenario_folder};

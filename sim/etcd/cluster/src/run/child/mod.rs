@@ -19,8 +19,9 @@ use mettle_reports::commands::Commands;
 use mettle_reports::timeline::Timeline;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
+use mettle_scenarios::kinds::shipped::is_switch;
+use mettle_sweep::RunReach;
 use mettle_sweep::known::Known;
-use mettle_sweep::reach::RunReach;
 use mettle_world::host::Host;
 use mettle_world::member::Member;
 use mettle_world::stream::Fork;
@@ -261,7 +262,8 @@ fn check(
 }
 
 fn reach(timeline: &Timeline) -> RunReach {
-    let first_fault_ns = timeline.faults.iter().map(|span| span.start_ns).min();
+    let faults = timeline.faults.iter().filter(|span| !is_switch(&span.name));
+    let first_fault_ns = faults.map(|span| span.start_ns).min();
     RunReach { files: mettle_debugger::reached_blocks(), first_fault_ns, ..RunReach::default() }
 }
 

@@ -3,7 +3,7 @@
 pub use mettle_plans::shrink::FaultActivation;
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::tape::Tape;
-use mettle_sweep::reach::RunReach;
+use mettle_sweep::RunReach;
 use serde::{Deserialize, Serialize};
 
 use crate::error::HarnessError;
