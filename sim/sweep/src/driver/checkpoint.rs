@@ -136,6 +136,7 @@ impl Checkpoint {
     /// Adds the runs to a tally, and the shrinks by which their failures are grouped.
     pub(super) fn add_to(&self, tally: &mut Tally, review: &mut dyn Review) {
         tally.begun.push(self.head.begun_ms);
+        tally.reach.begin_shard();
         tally.done += self.ended.len() as u64;
         for run in self.ended.iter().flat_map(RunRecord::with_others) {
             review.add(run);

@@ -28,11 +28,13 @@ use crate::{RunReach, RunRecord};
 /// The most kinds of line that a sweep keeps. A program that prints its data may have any number.
 const LINES_MAX: usize = 10_000;
 
+/// The number of seeds that its shard has run up to a seed, and that seed. A sweep may begin with any seed.
+type Turn = (u64, u64);
+
 /// How something was first reached.
 #[derive(Clone, Copy, Debug)]
 struct First {
-    /// The seed at whose turn it was.
-    seed: u64,
+    turn: Turn,
     needed_fault: bool,
     needed_feedback: bool,
 }
@@ -41,7 +43,7 @@ impl First {
     /// Shards reach the same thing each on their own.
     fn merge(&mut self, other: First) {
         *self = First {
-            seed: self.seed.min(other.seed),
+            turn: self.turn.min(other.turn),
             needed_fault: self.needed_fault && other.needed_fault,
             needed_feedback: self.needed_feedback && other.needed_feedback,
         };
@@ -66,7 +68,9 @@ pub(crate) struct Reach {
     assertions: BTreeMap<String, First>,
     pub(crate) has_control: bool,
     /// The seeds that have run with coverage.
-    seeds: Vec<u64>,
+    turns: Vec<Turn>,
+    /// The latest of the shard that is being added.
+    turn: Option<Turn>,
     /// The runs that feedback has added, and those of them that did not pass.
     continuations: u64,
     failed_continuations: u64,
@@ -76,26 +80,31 @@ pub(crate) struct Reach {
 pub(crate) struct MappedFile<'a>(&'a CodeFile, Option<CodeMap>);
 
 impl Reach {
+    pub(crate) fn begin_shard(&mut self) {
+        self.turn = None;
+    }
+
     pub(crate) fn add_run(&mut self, run: &RunRecord) {
-        let seed = run.continuation.map_or(run.seed, |it| it.after_seed);
-        for reach in &run.reach {
-            self.add(reach, seed, run.continuation.is_some());
-        }
         if run.continuation.is_some() {
             self.continuations += 1;
             self.failed_continuations += u64::from(run.finding().is_some());
-        } else if !run.reach.is_empty() && self.seeds.last() != Some(&seed) {
-            self.seeds.push(seed);
+        } else if !run.reach.is_empty() && self.turn.is_none_or(|(_, seed)| seed != run.seed) {
+            self.turn = Some((self.turn.map_or(1, |(count, _)| count + 1), run.seed));
+            self.turns.extend(self.turn);
+        }
+        for reach in &run.reach {
+            self.add(reach, run.continuation.is_some());
         }
     }
 
-    fn add(&mut self, run: &RunReach, seed: u64, needed_feedback: bool) {
+    fn add(&mut self, run: &RunReach, needed_feedback: bool) {
         fn note<K: Ord>(all: &mut BTreeMap<K, First>, key: K, first: First) {
             all.entry(key).or_insert(first).merge(first);
         }
+        let turn = self.turn.unwrap_or_default();
         let first = |at_ns: u64| {
             let needed_fault = run.first_fault_ns.is_some_and(|fault_ns| fault_ns <= at_ns);
-            First { seed, needed_fault, needed_feedback }
+            First { turn, needed_fault, needed_feedback }
         };
         self.has_control |= run.is_control;
         for FileHits { id, name, path, blocks, is_subject, hits } in &run.files {
@@ -143,10 +152,10 @@ impl Reach {
         files
     }
 
-    /// Returns the seeds in order, each with the number of things that it was the first to reach.
-    fn curve(&self) -> Vec<(u64, u64)> {
-        let mut new: BTreeMap<u64, u64> = self.seeds.iter().map(|seed| (*seed, 0)).collect();
-        self.firsts().for_each(|first| *new.entry(first.seed).or_default() += 1);
-        new.into_iter().collect()
+    /// Returns how many things each seed was the first to reach, in the order in which they ran.
+    fn curve(&self) -> Vec<u64> {
+        let mut new: BTreeMap<Turn, u64> = self.turns.iter().map(|turn| (*turn, 0)).collect();
+        self.firsts().for_each(|first| *new.entry(first.turn).or_default() += 1);
+        new.into_values().collect()
     }
 }

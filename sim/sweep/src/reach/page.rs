@@ -95,9 +95,9 @@ impl Reach {
     /// Draws what has been added since the first seed, which reaches most of all.
     fn chart(&self) -> String {
         let curve = self.curve();
-        let [(first, start), later @ ..] = &curve[..] else { return String::new() };
-        let Some((last, _)) = later.last() else { return String::new() };
-        let added: u64 = later.iter().map(|(_, new)| new).sum();
+        let Some((start, later @ [_, ..])) = curve.split_first() else { return String::new() };
+        let seeds = curve.len();
+        let added: u64 = later.iter().sum();
         let (mut points, mut sum, mut x) = (String::new(), 0, 0);
         for chunk in later.chunks(later.len().div_ceil(POINTS_MAX)) {
             let mut point = |x: usize, sum: u64| {
@@ -105,7 +105,7 @@ impl Reach {
                     write!(points, " {x},{:.1}", 98.0 - 96.0 * sum as f64 / added.max(1) as f64);
             };
             point(x, sum);
-            sum += chunk.iter().map(|(_, new)| new).sum::<u64>();
+            sum += chunk.iter().sum::<u64>();
             point(x, sum);
             x += chunk.len();
             point(x, sum);
@@ -114,7 +114,7 @@ impl Reach {
             "<p>The first seed reached {start} blocks and events. The others added {added}:</p>\
              <svg class=\"curve\" viewBox=\"0 0 {x} 100\" preserveAspectRatio=\"none\" role=\"img\" \
              aria-label=\"new blocks and events over the seeds\"><polyline points=\"{points}\"/></svg>\
-             <div class=\"axis\"><span>seed {first}</span><span>seed {last}</span></div>"
+             <div class=\"axis\"><span>1 seed</span><span>{seeds} seeds</span></div>"
         )
     }
 }
@@ -132,7 +132,7 @@ fn limited(title: &str, mut items: Vec<String>) -> String {
 /// Returns the package of a Go function, or the crate or namespace of one in Rust or C++.
 fn module_of(function: &str) -> Option<&str> {
     let path = function.trim_start_matches(['<', '&']);
-    let path = path.split(['<', '[', '(', ' ']).next()?;
+    let path = path.split(['<', '>', '[', '(', ' ']).next()?;
     if let Some((module, _)) = path.split_once("::") {
         return Some(module);
     }

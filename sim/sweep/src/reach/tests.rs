@@ -26,9 +26,15 @@ fn run(seed: u64, blocks: &[u32]) -> RunRecord {
     RunRecord { reach: vec![reach(blocks)], ..RunRecord::new("mine", seed, passed, String::new()) }
 }
 
+/// A shard begins with seed 0 or 1.
 fn rows(runs: impl IntoIterator<Item = RunRecord>) -> String {
     let mut all = Reach::default();
-    runs.into_iter().for_each(|run| all.add_run(&run));
+    for run in runs {
+        if run.seed < 2 && run.continuation.is_none() {
+            all.begin_shard();
+        }
+        all.add_run(&run);
+    }
     all.totals()
         .unwrap()
         .rows()
@@ -71,6 +77,12 @@ fn the_trend_follows_the_seeds_and_not_the_order_of_the_shards() {
 }
 
 #[test]
+fn a_sweep_that_begins_with_its_last_seed_is_flat_all_the_same() {
+    let text = rows([run(16, &[1])].into_iter().chain((2..16).map(|seed| run(seed, &[]))));
+    assert!(text.contains("flat: "), "{text}");
+}
+
+#[test]
 fn feedback_is_credited_only_with_what_no_seed_has_reached() {
     let continuation = Some(Continuation { after_seed: 1, number: 1 });
     let text = rows([RunRecord { continuation, ..run(0, &[6, 7]) }, run(2, &[7])]);
@@ -86,9 +98,9 @@ fn feedback_is_credited_only_with_what_no_seed_has_reached() {
 fn only_a_run_without_faults_shows_what_needs_them() {
     let lines = [("starts".to_owned(), 1), ("recovers <b>".to_owned(), 9)].into();
     let mut all = Reach::default();
-    all.add(&RunReach { lines, ..reach(&[]) }, 0, false);
+    all.add(&RunReach { lines, ..reach(&[]) }, false);
     assert!(!all.section(&[]).contains("only after a fault"));
-    all.add(&RunReach { is_control: true, ..RunReach::default() }, 0, false);
+    all.add(&RunReach { is_control: true, ..RunReach::default() }, false);
     let page = all.section(&all.mapped_files());
     assert!(
         page.contains("only after a fault: 1</summary><ul><li>recovers &lt;b&gt;</li>"),

@@ -52,9 +52,9 @@ pub(super) fn percent(part: usize, all: usize) -> String {
 impl Reach {
     /// Returns `None` for a sweep without coverage.
     pub(crate) fn totals(&self) -> Option<Totals> {
-        let curve = Some(self.curve()).filter(|_| !self.seeds.is_empty())?;
+        let curve = Some(self.curve()).filter(|_| !self.turns.is_empty())?;
         let late = &curve[curve.len() - curve.len().div_ceil(4)..];
-        let late_additions = late.iter().map(|(_, new)| new).sum();
+        let late_additions = late.iter().sum();
         let share = |(_, file): (_, &CodeFile)| Share {
             name: file.name.clone(),
             path: file.path.clone(),

@@ -49,7 +49,7 @@ impl Tracker {
         run.lines
             .retain(|line, _| reach.lines.len() < LINES_MAX && !reach.lines.contains_key(line));
         run.assertions.retain(|name, _| !reach.assertions.contains_key(name));
-        reach.add(run, 0, false);
+        reach.add(run, false);
         for file in &run.files {
             // Without the list, later runs only have more breakpoints.
             let _ = self.request.publish(&file.id, file.hits.iter().map(|(index, _)| *index));

@@ -47,8 +47,9 @@ fn find(file: &File, started_as: Option<&OsStr>) -> Option<Arc<Blocks>> {
     let is_library = started_as.is_none();
     let request = REQUEST.get().filter(|it| !is_library || !it.names.is_empty())?;
     let path = fs::read_link(format!("/proc/self/fd/{}", file.as_raw_fd())).ok()?;
-    // Debian's `redis-server` is a link to `redis-check-rdb`.
-    let name = started_as.map_or(&*path, Path::new).file_name()?.to_string_lossy().into_owned();
+    // Debian's `redis-server` is a link to `redis-check-rdb`, and an isolated node starts as `/proc/self/exe`.
+    let started_as = started_as.map(Path::new).filter(|it| !it.ends_with("exe"));
+    let name = started_as.unwrap_or(&path).file_name()?.to_string_lossy().into_owned();
     let is_named = request.names.iter().any(|it| name.starts_with(it));
     let is_runtime =
         RUNTIMES.contains(&name.trim_end_matches(|it: char| it.is_ascii_digit() || it == '.'));

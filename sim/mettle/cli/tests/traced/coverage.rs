@@ -69,8 +69,8 @@ fn feedback_finds_a_bug_behind_four_steps_that_the_seeds_alone_miss() {
     let example = &first["groups"][0]["messages"][0];
     let (report, repro) = (example["report"].as_str().unwrap(), example["repro"].as_str().unwrap());
     assert!(report.contains("-continued-"), "{report}");
-    project.prints(&format!("replay {report}"), 1, &["SIGABRT"]);
-    project.prints(repro.strip_prefix("mettle ").unwrap(), 1, &["SIGABRT"]);
+    project.prints(&format!("replay {report}"), 1, &["the process aborted"]);
+    project.prints(repro.strip_prefix("mettle ").unwrap(), 1, &["the process aborted"]);
 }
 
 #[test(needs(PTRACE))]
