@@ -268,7 +268,19 @@ impl Cluster {
     /// Makes the member join an existing cluster, from its next start on.
     pub fn joins(&self, number: Member) {
         self.member(number).settings.joins = true;
-        let mut cluster = self.model().peer_urls();
+        self.joins_with(number, self.model().peer_urls());
+    }
+
+    /// Gives each joining member this list as its `--initial-cluster`, from its next start on.
+    pub(crate) fn update_joiners(&self, cluster: &[(Member, String)]) {
+        for &number in self.0.members.keys() {
+            if self.member(number).settings.joins && self.model().machine(number).flags.existing {
+                self.joins_with(number, cluster.to_vec());
+            }
+        }
+    }
+
+    fn joins_with(&self, number: Member, mut cluster: Vec<(Member, String)>) {
         // `member add` prints flags that name the new member, also if the model has just seen its predecessor go.
         if cluster.iter().all(|(member, _)| *member != number) {
             cluster.push((number, self.model().machine(number).flags.peer_url));

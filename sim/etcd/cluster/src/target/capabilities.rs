@@ -67,6 +67,8 @@ capabilities! {
         reconfigures_at_once: "membership changes within five seconds of a new connection",
         /// A leader serves forwarded requests even if it does not listen on its listed peer URL.
         tolerates_stale_peer_url: "a member that does not listen on its listed peer URL",
+        /// It joins with any `--initial-cluster` that names a current member. etcd exits unless the list is exact.
+        joins_with_stale_list: "a new member whose --initial-cluster is out of date",
         /// It recovers every write that is in its files, and the run can tell which those are.
         recovers_stored_writes: "that a recovery keeps every write that some disk holds",
         /// It applies `--force-new-cluster` once. At each start with that flag, etcd drops the entries beyond its stored

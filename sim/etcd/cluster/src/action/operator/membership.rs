@@ -256,6 +256,15 @@ impl Operator {
         machine: Member,
     ) -> Result<Option<Listed>, Status> {
         let listed = self.client.member_list(at, true, CALL_TIMEOUT_NS).await?;
+        // Another change may come between a member's addition and its first start.
+        if !self.run.capabilities().joins_with_stale_list {
+            let entry = |machine| {
+                let entry = listed.members.iter().find(|it| is_on(it, machine))?;
+                Some((machine, entry.peer_urls.first()?.clone()))
+            };
+            let cluster: Vec<_> = Member::all(self.run.spec.members).filter_map(entry).collect();
+            self.run.cluster.update_joiners(&cluster);
+        }
         Ok(listed.members.into_iter().find(|member| is_on(member, machine)))
     }
 }
