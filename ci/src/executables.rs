@@ -67,8 +67,13 @@ pub(crate) fn check(root: &Path) -> bool {
         control.args(scenario.contains("auth").then_some("--known=etcd"));
         is_found & succeeds(control.args(["--same", "20%"]))
     });
-    let documented = ["etcd/maintenance", "etcd/paused-renewal", "faults/kubernetes"]
-        .map(|scenario| succeeds(&mut sweep(root, scenario, &fixed, "1..4")));
+    let documented = [
+        "etcd/maintenance",
+        "etcd/paused-renewal",
+        "faults/kubernetes",
+        "ci/src/overlapping-replacements.toml",
+    ]
+    .map(|scenario| succeeds(&mut sweep(root, scenario, &fixed, "1..4")));
     bugs.iter().chain(&documented).all(|it| *it)
         & readme_example(root, &old)
         & RELEASES.iter().fold(true, |passed, commit| passed & production_server(root, commit))

@@ -89,7 +89,7 @@ async fn inform(env: ClientEnv, cache: Cache, keys: Notes<Keys>) {
     loop {
         match informer.next().await {
             Ok(Change::Added(new) | Change::Updated { new, .. }) => {
-                _ = keys.get().insert(new.key.clone(), new)
+                _ = keys.get().insert(new.key.clone(), new);
             }
             Ok(Change::Deleted(old)) => _ = keys.get().remove(&old.key),
             Err(_) => env.clock.sleep(RETRY).await,
