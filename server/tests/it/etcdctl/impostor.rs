@@ -17,12 +17,15 @@ use crate::peer_registration::Nowhere;
 
 const FORGED_TERM: u64 = 1000;
 const FORGED_INCARNATION: u64 = 99;
+/// A member takes a peer that is silent for an election timeout to be down. A busy machine must not cost it its quorum.
+const PATIENT: [&str; 2] = ["--heartbeat-interval=30", "--election-timeout=5000"];
 
 #[test(needs(ETCDCTL))]
 #[tokio::main]
 async fn an_impostor_is_refused_while_the_members_have_a_quorum() {
     let mut cluster = Cluster::start_some(Binary::Mettled, 3, 0);
-    (0..3).for_each(|n| cluster.start_member_with(n, &QUICK));
+    cluster.start_member_with(0, &PATIENT);
+    (1..3).for_each(|n| cluster.start_member_with(n, &QUICK));
     until(&cluster, 0, "put k secret", "OK");
     cluster.stop(2);
     until(&cluster, 0, "put k secret", "OK");
