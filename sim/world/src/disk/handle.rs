@@ -64,9 +64,12 @@ impl DiskHandle {
         DiskHandle { set_aside: directory, ..self }
     }
 
-    /// Chooses how the disks that are not in use yet behave after a failed sync.
+    /// Chooses how the disks behave after a failed sync.
     pub fn set_writeback(&self, writeback: Writeback) {
         *self.writeback.lock().expect("writeback mutex poisoned") = writeback;
+        for member in self.members() {
+            self.beside(member, |volume| volume.writeback = writeback);
+        }
     }
 
     /// Returns the source of simulated time.

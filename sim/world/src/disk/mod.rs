@@ -45,6 +45,7 @@ mod injection;
 mod inode;
 mod invariants;
 mod journal;
+mod layer;
 mod loss_report;
 mod metadata;
 mod mirror;
