@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use bytes::Bytes;
-use mettle_kernel::{Call, Event, Notice, Outcome};
+use mettle_kernel::{Call, Event, Notice, Outcome, Root};
 use mettle_ptrace::Program;
 
 use crate::channel::Channel;
-use crate::view::{Root, Supplies};
+use crate::view::Supplies;
 
 /// How a run goes on where the simulation is incomplete.
 #[derive(Default)]
@@ -24,6 +24,8 @@ pub(crate) struct Tolerance {
 #[must_use]
 pub struct Command {
     pub(crate) program: Program,
+    /// The id of its group, if that is not the user's.
+    pub(crate) group: Option<u32>,
     /// Where the simulated machine has the program, if that is not the usual place.
     pub(crate) path: Option<String>,
     /// Whether the program is among the files of the simulated machine, and not a real path.
@@ -42,6 +44,7 @@ impl Command {
     pub fn new(program: impl Into<PathBuf>) -> Command {
         Command {
             program: Program::new(program),
+            group: None,
             path: None,
             is_inside: false,
             supplies: Supplies::default(),
@@ -68,6 +71,15 @@ impl Command {
     pub fn user(mut self, id: u32) -> Command {
         self.program.user = id;
         self
+    }
+
+    /// Sets another group id than that of the user.
+    pub fn group(self, id: Option<u32>) -> Command {
+        Command { group: id, ..self }
+    }
+
+    pub(crate) fn ids(&self) -> [u32; 2] {
+        [self.program.user, self.group.unwrap_or(self.program.user)]
     }
 
     /// Sets `argv[0]`, which is `program` by default.
@@ -107,7 +119,7 @@ impl Command {
         self
     }
 
-    /// Makes the root writable, with the files of an image or else the usual ones. Each start discards the changes.
+    /// Makes the root writable, with the files of an image or else the usual ones.
     pub fn root(mut self, root: Root) -> Command {
         self.supplies.root = Some(root);
         self

@@ -13,6 +13,7 @@ use mettle_kernel::{
     unsupported,
 };
 use mettle_ptrace::{Guest, ThreadId, Tuning};
+use mettle_world::disk::Access;
 use twox_hash::XxHash3_128;
 
 use crate::breakpoints::Breakpoints;
@@ -200,6 +201,10 @@ impl mettle_kernel::Guest for Caller<'_> {
 
     fn provide(&self, path: &str) -> Outcome<Provided> {
         self.traced.view.provide(path)
+    }
+
+    fn access(&self, path: &str) -> Option<Access> {
+        self.traced.view.access(path)
     }
 
     fn read(&self, path: &str) -> Outcome<Contents> {

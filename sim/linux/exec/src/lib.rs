@@ -39,4 +39,3 @@ pub use mettle_ptrace::{Copies, Originals, Support, Usage, claim_core, usage};
 pub use process::{Ending, Escape, Process, ProcessView, ThreadView, Watcher, watch};
 #[cfg(feature = "symbols")]
 pub use symbols::{Symbol, find_functions, functions, functions_at};
-pub use view::Root;

@@ -66,6 +66,7 @@ impl Machines {
         command: Command,
         sleep_until: impl Fn(u64) -> F + 'static,
     ) -> io::Result<Process> {
+        let ids = command.ids();
         let Command { mut program, path, is_inside, mut supplies, reads_requests, .. } = command;
         let given = program.path.to_string_lossy().into_owned();
         let cannot_run = |reason| io::Error::other(format!("cannot run {given:?}: {reason}"));
@@ -95,7 +96,8 @@ impl Machines {
             .then(|| start::spawn(&program, &view))
             .transpose()
             .map_err(io::Error::other)?;
-        let (id, main) = kernel.add_isolated_process(host, program.user).ok_or_else(not_booted)?;
+        let is_init = view.root.as_ref().is_some_and(|root| root.image.is_some() && !root.has_init);
+        let (id, main) = kernel.add_isolated_process(host, ids, is_init).ok_or_else(not_booted)?;
         if reads_requests {
             kernel.expect_requests(id);
         }
@@ -140,14 +142,12 @@ fn prepare_files(sys: &mut Sys, view: &View) -> io::Result<()> {
     if sys.has_blank_disk() {
         let files = view.initial_disk()?;
         if !files.is_empty() || sys.user() != 0 {
-            sys.install(files).map_err(failed)?;
+            let prepared = view.root.as_ref().map(|root| &root.prepared[..]);
+            sys.install(files, prepared.unwrap_or_default()).map_err(failed)?;
         }
     }
     if let Some(root) = &view.root {
-        sys.mount_root(mettle_kernel::Root {
-            on_disk: root.outermost().into_iter().cloned().collect(),
-            has_own_loader: root.image.is_some(),
-        });
+        sys.mount_root(root);
     }
     start::enter_directory(sys, view)
 }

@@ -9,6 +9,7 @@ use std::path::Path;
 
 use mettle_kernel::{Call, Contents, Event, Executable, Failure, Outcome, Provided, Sink, Sys};
 use mettle_ptrace::{Error, Guest, Program};
+use mettle_world::disk::Access;
 
 use crate::coverage;
 use crate::failure::describe;
@@ -36,6 +37,10 @@ impl mettle_kernel::Guest for Loader<'_> {
 
     fn provide(&self, path: &str) -> Outcome<Provided> {
         self.0.provide(path)
+    }
+
+    fn access(&self, path: &str) -> Option<Access> {
+        self.0.access(path)
     }
 
     fn read(&self, path: &str) -> Outcome<Contents> {

@@ -17,8 +17,9 @@ pub use kernel::guest::{Contents, Guest, Provided, Sink};
 pub use kernel::holds;
 pub use kernel::predict::Prediction;
 pub use kernel::{
-    CPUS, DATA_DIR, ETC_DIR, Executable, Failure, InitialFile, Kernel, KernelLock, Outcome, Root,
-    Sys, descriptor, errno, escape, process, resolve, scheduler, signal, unsupported,
+    CPUS, DATA_DIR, ETC_DIR, Executable, Failure, InitialFile, Kernel, KernelLock, Outcome,
+    Prepared, Root, Sys, descriptor, errno, escape, process, resolve, scheduler, signal,
+    unsupported,
 };
 pub use outcome::{Event, ExitStatus, Notice, Totals};
 pub use raw::{Arg, Call, Memory, with_memory};

@@ -26,8 +26,8 @@ pub enum Notice<'a> {
     Answer(&'a str),
     /// A line of its file of assertions.
     Assertion(&'a str),
-    /// The reason why a call is not simulated. The call has failed with ENOSYS.
-    Escape(&'a str),
+    /// The name of a call that has failed with ENOSYS, and the reason why it is not simulated.
+    Escape(&'static str, &'a str),
     /// A process other than the first of its host has crashed. These are its name and its signal.
     Crash(&'a str, i32),
     /// A thread has exceeded its limit for a computation, which ends the run. These are its number and its count of stops.

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use mettle_kernel::Root;
+
 /// An unmodified x86-64 Linux executable or a script, with everything that it finds on its machine.
 ///
 /// It runs under ptrace, and is trusted: the simulator is not a sandbox.
@@ -17,17 +19,10 @@ pub struct Command {
     pub(crate) libraries: Vec<PathBuf>,
     pub(crate) mounts: BTreeMap<String, PathBuf>,
     pub(crate) user: u32,
-    pub(crate) root: Option<WritableRoot>,
+    pub(crate) group: Option<u32>,
+    pub(crate) root: Option<Root>,
     pub(crate) is_inside: bool,
     pub(crate) reads_requests: bool,
-}
-
-#[derive(Clone, Debug)]
-#[cfg_attr(not(target_arch = "x86_64"), allow(dead_code, reason = "nothing can run it"))]
-pub(crate) struct WritableRoot {
-    pub(crate) image: Option<PathBuf>,
-    pub(crate) on_disk: Vec<String>,
-    pub(crate) directory: Option<String>,
 }
 
 impl Command {
@@ -41,6 +36,7 @@ impl Command {
             libraries: Vec::new(),
             mounts: BTreeMap::new(),
             user: 0,
+            group: None,
             root: None,
             is_inside: false,
             reads_requests: false,
@@ -95,16 +91,10 @@ impl Command {
         Command { user: id, ..self }
     }
 
-    /// Makes the root writable until the next start. It may be an unpacked image, have further directories on the disk,
-    /// and another working directory.
+    /// Makes the root writable, and sets the group if that is not the user's.
     #[doc(hidden)]
-    pub fn writable_root(
-        self,
-        image: Option<PathBuf>,
-        on_disk: Vec<String>,
-        directory: Option<String>,
-    ) -> Command {
-        Command { root: Some(WritableRoot { image, on_disk, directory }), ..self }
+    pub fn in_root(self, root: Root, group: Option<u32>) -> Command {
+        Command { root: Some(root), group, ..self }
     }
 
     /// Adds a real directory, whose shared libraries the program finds in place of the system's.

@@ -44,6 +44,8 @@ pub(super) struct Core {
     omitted_bytes: u64,
     executable: Option<PathBuf>,
     library_directories: BTreeSet<PathBuf>,
+    /// Whether it has libraries, and none of them is the real machine's.
+    is_of_image: bool,
 }
 
 fn words(words: impl IntoIterator<Item = u64>) -> Vec<u8> {
@@ -188,14 +190,17 @@ impl Core {
         let (segments, omitted_bytes) = copy_memory(snapshot, &mappings)?;
         let (_, libraries) = libraries::loaded(snapshot)?;
         let directories = libraries.iter().filter_map(|library| Path::new(&library.path).parent());
+        let is_installed = |path: &Path| path.starts_with("/usr/lib");
         Ok(Core {
+            is_of_image: directories.clone().next().is_some()
+                && !directories.clone().any(is_installed),
             notes,
             segments,
             omitted_bytes,
             executable: Some(libraries::executable(snapshot))
                 .filter(|path| !path.starts_with("/proc")),
             library_directories: directories
-                .filter(|path| !path.starts_with("/usr/lib"))
+                .filter(|path| !is_installed(path))
                 .map(Path::to_owned)
                 .collect(),
         })
@@ -240,6 +245,10 @@ impl Core {
     pub(super) fn save(&self, path: &Path) -> io::Result<Vec<String>> {
         self.write(&mut BufWriter::new(File::create(path)?))?;
         let mut command = vec!["gdb".to_owned()];
+        if self.is_of_image {
+            // gdb would find the real machine's libraries at the simulated paths, and look no further.
+            command.extend(["-iex".to_owned(), "set sysroot /nonexistent".to_owned()]);
+        }
         if !self.library_directories.is_empty() {
             let directories = std::env::join_paths(&self.library_directories).unwrap_or_default();
             command.extend([

@@ -147,9 +147,9 @@ impl Process {
     /// Starts another program on this host, which shares its files, mounts and callbacks. Only the path, arguments,
     /// environment and user of `command` apply. A notice reports its end, with the id that this returns.
     pub fn visit(&mut self, command: Command) -> io::Result<ProcessId> {
-        let mut program = command.program;
+        let (ids, mut program) = (command.ids(), command.program);
         let path = program.path.to_string_lossy().into_owned();
-        let (id, main) = self.kernel.lock().add_visitor(self.id, program.user);
+        let (id, main) = self.kernel.lock().add_visitor(self.id, ids);
         if command.reads_requests {
             self.kernel.lock().expect_requests(id);
         }

@@ -31,6 +31,20 @@ const ABSENT: [i64; 20] = [
     libc::SYS_userfaultfd,
 ];
 
+/// The calls that Docker denies to a container without further capabilities. Entry points try them, and go on.
+const DENIED: [i64; 10] = [
+    libc::SYS_clock_settime,
+    libc::SYS_mount,
+    libc::SYS_pivot_root,
+    libc::SYS_setdomainname,
+    libc::SYS_sethostname,
+    libc::SYS_setns,
+    libc::SYS_settimeofday,
+    libc::SYS_swapoff,
+    libc::SYS_umount2,
+    libc::SYS_unshare,
+];
+
 const ROBUST_HEAD_BYTES: usize = 24;
 
 /// Returns the path that a call uses, if it is one of the usual calls.
@@ -118,6 +132,9 @@ impl Thread<'_> {
             }
             voidstar::REPORT_CALL => self.report_assertion(a, b.size()),
             number if ABSENT.contains(&number) => errno(libc::ENOSYS),
+            number if DENIED.contains(&number) && self.caller.traced.view.image().is_some() => {
+                errno(libc::EPERM)
+            }
             // As on a file system without extended attributes.
             number if unsupported::name(number).ends_with("xattr") => errno(libc::EOPNOTSUPP),
             // Go's gRPC reads these statistics for its debugging pages, and ignores an error.

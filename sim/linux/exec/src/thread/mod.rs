@@ -239,7 +239,7 @@ impl<'a> Thread<'a> {
                 if !self.caller.traced.tolerance.survives_escapes {
                     return Err(End::Escape(reason));
                 }
-                self.caller.traced.notify(Notice::Escape(&reason));
+                self.caller.traced.notify(Notice::Escape(unsupported::name(call.number), &reason));
                 (-i64::from(libc::ENOSYS), None)
             }
         };

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use bytes::Bytes;
-use mettle_kernel::{DATA_DIR, ETC_DIR, InitialFile, Provided};
+use mettle_kernel::{DATA_DIR, ETC_DIR, InitialFile, Provided, Root};
 
-use super::{Root, View, image, within};
+use super::{View, within};
 use crate::failure::describe;
 use crate::files::unreadable;
 
@@ -36,11 +36,17 @@ impl Disk {
     }
 }
 
+/// The bits of the group and of others depend on the umask of a checkout. They are cleared, because modes restrict no
+/// access here, and some servers reject data or keys that others can read.
+fn private_mode(metadata: &fs::Metadata) -> u32 {
+    metadata.mode() & 0o700
+}
+
 fn files_in(directory: &str, files: &BTreeMap<String, Bytes>) -> impl Iterator<Item = InitialFile> {
     files.iter().filter_map(move |(path, bytes)| {
         let mode = if super::is_program(bytes) { 0o755 } else { 0o644 };
         let path = within(path, directory)?.to_owned();
-        Some(InitialFile { path, mode, contents: Some(bytes.clone()) })
+        Some(InitialFile { path, mode, owners: None, contents: Some(bytes.clone()) })
     })
 }
 
@@ -60,12 +66,21 @@ impl View {
     /// Returns the contents of the initial disk, parents first.
     pub(crate) fn initial_disk(&self) -> io::Result<Vec<InitialFile>> {
         let mut disk = Disk::default();
-        if let Some(image) = self.image()
-            && let Some((Provided::Directory, Some(real))) = image::find(image, DATA_DIR)
-        {
-            for name in self.list_real(&real)? {
-                self.copy_provided(&format!("{DATA_DIR}/{name}"), name, &mut disk)?;
+        if self.image().is_some() {
+            for volume in self.root.iter().flat_map(Root::volumes) {
+                // The parents take the place of the image's directories.
+                for parent in volume.match_indices('/').skip(1).map(|(at, _)| &volume[..at]) {
+                    let access = self.access(parent);
+                    disk.files.push(InitialFile {
+                        path: parent[1..].to_owned(),
+                        mode: access.map_or(0o755, |it| it.mode),
+                        owners: Some(access.map_or([0, 0], |it| [it.user, it.group])),
+                        contents: None,
+                    });
+                }
+                self.copy_provided(volume, volume[1..].to_owned(), &mut disk)?;
             }
+            return Ok(disk.files);
         }
         let in_data = self
             .root
@@ -73,9 +88,14 @@ impl View {
             .flat_map(|root| &root.on_disk)
             .filter_map(|path| within(path, DATA_DIR));
         for path in in_data.filter(|path| !path.is_empty()) {
-            disk.files.push(InitialFile { path: path.to_owned(), mode: 0o755, contents: None });
+            disk.files.push(InitialFile {
+                path: path.to_owned(),
+                mode: 0o755,
+                owners: None,
+                contents: None,
+            });
         }
-        for directory in self.root.iter().flat_map(Root::outermost) {
+        for directory in self.root.iter().flat_map(Root::volumes) {
             self.copy_provided(directory, directory[1..].to_owned(), &mut disk)?;
         }
         for (point, real) in &self.mounts {
@@ -92,7 +112,12 @@ impl View {
         let failed =
             |failure| io::Error::other(format!("cannot read {from}: {}", describe(failure)));
         let Some((provided, real)) = self.find(from) else { return Ok(()) };
-        let real_mode = real.and_then(|real| Some(self.mode(&real, &real.metadata().ok()?)));
+        let of_image =
+            self.access(from).filter(|_| real.as_ref().is_some_and(|it| self.is_in_image(it)));
+        let owners = of_image.map(|access| [access.user, access.group]);
+        let real_mode = of_image
+            .map(|access| access.mode)
+            .or_else(|| Some(private_mode(&real?.metadata().ok()?)));
         let (mode, contents) = match provided {
             Provided::Link(target) => (libc::S_IFLNK, Some(Bytes::from(target))),
             Provided::File { len, is_executable, .. } => {
@@ -110,31 +135,26 @@ impl View {
             if contents.is_none() { self.list(from).map_err(failed)? } else { Vec::new() };
         names.sort_unstable();
         names.dedup();
-        disk.files.push(InitialFile { path: path.clone(), mode, contents });
+        disk.files.push(InitialFile { path: path.clone(), mode, owners, contents });
         names.iter().try_for_each(|name| {
             self.copy_provided(&format!("{from}/{name}"), format!("{path}/{name}"), disk)
         })
     }
 
-    /// The bits of the group and of others depend on the umask of a checkout. They are cleared, because modes restrict
-    /// no access here, and some servers reject data or keys that others can read.
-    fn mode(&self, real: &Path, metadata: &fs::Metadata) -> u32 {
-        metadata.mode() & if self.is_in_image(real) { 0o777 } else { 0o700 }
-    }
-
     /// Follows links.
     fn copy(&self, real: &Path, path: String, disk: &mut Disk) -> io::Result<()> {
         let metadata = fs::metadata(real).map_err(|error| unreadable(real, &error))?;
-        let mode = self.mode(real, &metadata);
+        let mode = private_mode(&metadata);
         disk.count(metadata.len())?;
         if metadata.is_file() {
             let contents = Some(self.read_real(real)?.read(0, u64::MAX)?);
-            disk.files.push(InitialFile { path, mode, contents });
+            disk.files.push(InitialFile { path, mode, owners: None, contents });
         } else if metadata.is_dir() {
             let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
             disk.files.extend((!path.is_empty()).then_some(InitialFile {
                 path,
                 mode,
+                owners: None,
                 contents: None,
             }));
             for name in self.list_real(real)? {

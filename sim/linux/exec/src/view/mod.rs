@@ -5,15 +5,16 @@ mod image;
 mod initial;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
-use mettle_kernel::{Contents, DATA_DIR, ETC_DIR, Outcome, Provided, Sink, errno, escape};
+use mettle_kernel::{Contents, DATA_DIR, ETC_DIR, Outcome, Provided, Root, Sink, errno, escape};
 use mettle_ptrace::voidstar;
+use mettle_world::disk::Access;
 use mettle_world::host::Host;
 
 use crate::bytecode::FILE_TIME_S;
@@ -33,35 +34,12 @@ const LIBRARY_DIRECTORIES: [&str; 7] = [
 const MOUNTED: [&str; 5] = [DATA_DIR, ETC_DIR, "/tmp", "/var/tmp", "/run"];
 /// The directories that a package expects to find, on a writable root.
 const VARIABLE: [&str; 5] = ["/opt", "/srv", "/var/cache", "/var/lib", "/var/log"];
+/// The directories that a container has, even if its image lacks them.
+const OF_CONTAINER: [&str; 4] = [DATA_DIR, "/run", "/tmp", "/var/tmp"];
 /// Real directories whose contents differ between runs.
 const VOLATILE: [&str; 3] = ["/dev", "/proc", "/sys"];
 /// Maximum number of paths whose lookup is remembered.
 const FOUND_MAX: usize = 1 << 16;
-
-/// A writable root.
-#[derive(Clone, Debug, Default)]
-pub struct Root {
-    /// The real directory with its files, in which links lead to its own paths. It replaces the real machine's libraries.
-    pub image: Option<PathBuf>,
-    /// The directories that are on the disk, besides `/data`.
-    pub on_disk: Vec<String>,
-    /// The first working directory, if it is not the usual one.
-    pub directory: Option<String>,
-}
-
-impl Root {
-    /// Returns the directories on the disk that are in no other, and not in `/data`.
-    pub(crate) fn outermost(&self) -> BTreeSet<&String> {
-        let is_inside = |path: &str| {
-            within(path, DATA_DIR).is_some()
-                || self
-                    .on_disk
-                    .iter()
-                    .any(|other| within(path, other).is_some_and(|rest| !rest.is_empty()))
-        };
-        self.on_disk.iter().filter(|path| !is_inside(path)).collect()
-    }
-}
 
 /// What a command brings to its machine, by simulated path.
 #[derive(Default)]
@@ -86,6 +64,8 @@ pub(crate) struct View {
     libraries: Vec<PathBuf>,
     assertions: Vec<String>,
     pub(crate) root: Option<Root>,
+    /// The real owners of the image's directory, which stand for root.
+    image_owners: [u32; 2],
     pub(crate) used: UsedFiles,
     /// Whether the host is a node, and no client.
     pub(crate) is_of_node: bool,
@@ -164,13 +144,16 @@ impl View {
         for directory in &libraries {
             fs::read_dir(directory).map_err(|error| unreadable(directory, &error))?;
         }
-        for (path, text) in
-            etc::files(host, user).into_iter().filter(|it| !mounts.contains_key(it.0))
+        for (path, text) in etc::files(host, user, root.as_ref())
+            .into_iter()
+            .filter(|it| !mounts.contains_key(it.0))
         {
             if etc::OF_HOST.contains(&path) || !image.is_some_and(|image| image::has(image, path)) {
                 files.entry(path.into()).or_insert(text.into());
             }
         }
+        let real_root = image.and_then(|image| image.metadata().ok());
+        let image_owners = real_root.map_or([0, 0], |it| [it.uid(), it.gid()]);
         // On a virtual machine with this device, AWS-LC seeds from the kernel. Its jitter source would trap for a second.
         files.insert("/dev/sysgenid".into(), Bytes::from_static(&[0; 4]));
         if !assertions.is_empty() {
@@ -186,6 +169,7 @@ impl View {
             libraries,
             assertions,
             root,
+            image_owners,
             used,
             is_of_node: host.member().is_some(),
             found: RefCell::default(),
@@ -194,6 +178,22 @@ impl View {
 
     pub(crate) fn provide(&self, path: &str) -> Outcome<Provided> {
         self.find(path).map_or_else(|| errno(libc::ENOENT), |(provided, _)| Ok(provided))
+    }
+
+    /// Returns the mode and the owners of a file of the image, or of a mounted one that only its owner may read. The
+    /// other modes of a mount depend on the umask of a checkout.
+    pub(crate) fn access(&self, path: &str) -> Option<Access> {
+        let (provided, Some(real)) = self.find(path)? else { return None };
+        let metadata = real.metadata().ok()?;
+        if !self.is_in_image(&real) {
+            let is_private = matches!(provided, Provided::File { .. })
+                && metadata.mode() & (libc::S_IRWXG | libc::S_IRWXO) == 0;
+            return is_private.then(|| Access { mode: metadata.mode() & 0o700, user: 0, group: 0 });
+        }
+        let id = |real: u32, index: usize| if real == self.image_owners[index] { 0 } else { real };
+        let own = [metadata.mode() & 0o7777, id(metadata.uid(), 0), id(metadata.gid(), 1)];
+        let [mode, user, group] = self.root.as_ref()?.access.get(path).copied().unwrap_or(own);
+        Some(Access { mode, user, group })
     }
 
     pub(crate) fn read(&self, path: &str) -> Outcome<Contents> {
@@ -235,10 +235,11 @@ impl View {
         let usual = LIBRARY_DIRECTORIES.into_iter().filter(|_| self.image().is_none());
         let variable =
             VARIABLE.into_iter().filter(|_| self.root.is_some() && self.image().is_none());
-        given.chain(of_root).map(String::as_str).chain(usual).chain(variable)
+        let of_container = OF_CONTAINER.into_iter().filter(|_| self.image().is_some());
+        given.chain(of_root).map(String::as_str).chain(usual).chain(variable).chain(of_container)
     }
 
-    fn image(&self) -> Option<&Path> {
+    pub(crate) fn image(&self) -> Option<&Path> {
         self.root.as_ref()?.image.as_deref()
     }
 
@@ -263,7 +264,11 @@ impl View {
         }
         let is_parent = || self.paths().any(|it| within(it, path).is_some());
         if let Some(image) = self.image() {
-            let found = self.mounted(path).or_else(|| image::find(image, path));
+            let mut masks =
+                self.root.iter().flat_map(|root| root.empty.iter().chain(&root.in_memory));
+            let is_masked = masks.any(|directory| within(path, directory).is_some())
+                || self.mounts.keys().any(|point| within(path, point).is_some());
+            let found = if is_masked { self.mounted(path) } else { image::find(image, path) };
             return found.or_else(|| is_parent().then_some((Provided::Directory, None)));
         }
         if path == "/var/run" && self.root.is_some() && !is_parent() {
@@ -291,7 +296,10 @@ impl View {
             return describe(real, fixed_time);
         }
         let target = fs::canonicalize(real).ok()?;
-        let shown = self.mounts.iter().filter(|(point, _)| within(point, DATA_DIR).is_none());
+        let shown = self
+            .mounts
+            .iter()
+            .filter(|(point, _)| self.image().is_some() || within(point, DATA_DIR).is_none());
         let places = shown.filter_map(|(point, real)| {
             let rest = target.strip_prefix(real).ok()?.to_str()?;
             Some((

@@ -4,13 +4,14 @@ use super::descriptor::{DescriptorKind, ObjectId};
 use super::poll::Readiness;
 use super::process::ThreadId;
 use super::signal::Origin;
-use super::time::{SECOND, timeval};
+use super::time::{Clock, SECOND, timeval};
 use super::timerfd::Timer;
-use super::{Kernel, Outcome, Sys, errno, escape};
+use super::{Kernel, Outcome, Sys, errno};
 use crate::raw::{Arg, Call};
 
-/// The id of the timer of `alarm` and `setitimer`. Those of `timer_create` count from 0.
-const REAL: i32 = -1;
+/// The signals of `ITIMER_REAL`, `ITIMER_VIRTUAL` and `ITIMER_PROF`. These timers have the ids -1 to -3, and those of
+/// `timer_create` count from 0.
+const INTERVAL_SIGNALS: [i32; 3] = [libc::SIGALRM, libc::SIGVTALRM, libc::SIGPROF];
 /// Maximum number of timers of a process.
 const TIMERS_MAX: usize = 4096;
 
@@ -83,7 +84,7 @@ impl Sys<'_> {
         })
     }
 
-    /// An `exec` keeps only the timer of `alarm`.
+    /// An `exec` keeps only the timers of `setitimer`.
     pub(super) fn delete_timers(&mut self) {
         for object in self.process_mut().timers.split_off(&0).into_values() {
             self.release(object);
@@ -92,35 +93,39 @@ impl Sys<'_> {
 
     fn created_timer(&mut self, id: i32) -> Outcome<ObjectId> {
         self.settle();
-        let found = self.process().timers.get(&id).filter(|_| id != REAL);
+        let found = self.process().timers.get(&id).filter(|_| id >= 0);
         found.copied().map_or_else(|| errno(libc::EINVAL), Ok)
     }
 
     fn add_timer(&mut self, id: i32, clock: i32, alarm: Alarm) -> Outcome<ObjectId> {
+        let cpu = Some(self.clock(clock)?)
+            .filter(|it| matches!(it, Clock::Process(_) | Clock::Thread(_)));
+        let clock = if cpu.is_some() { libc::CLOCK_MONOTONIC } else { clock };
         let (mut timer, process) = (Timer::new(self.host(), clock)?, self.process_id());
-        timer.alarm = Some(alarm);
+        (timer.alarm, timer.cpu) = (Some(alarm), cpu);
         let object = self.hold(DescriptorKind::Timer(timer), process, 0);
         self.timers.insert(object);
         self.process_mut().timers.insert(id, object);
         Ok(object)
     }
 
-    fn real_timer(&mut self) -> Outcome<ObjectId> {
+    fn interval_timer(&mut self, which: i32) -> Outcome<ObjectId> {
+        let Some(&signal) = INTERVAL_SIGNALS.get(which as usize) else {
+            return errno(libc::EINVAL);
+        };
         self.settle();
-        if let Some(object) = self.process().timers.get(&REAL) {
+        if let Some(object) = self.process().timers.get(&!which) {
             return Ok(*object);
         }
+        let is_real = which == libc::ITIMER_REAL;
+        let clock = if is_real { libc::CLOCK_MONOTONIC } else { libc::CLOCK_PROCESS_CPUTIME_ID };
         let origin = Origin::sent(libc::SI_KERNEL, 0, 0);
-        self.add_timer(
-            REAL,
-            libc::CLOCK_MONOTONIC,
-            Alarm { signal: libc::SIGALRM, thread: None, origin },
-        )
+        self.add_timer(!which, clock, Alarm { signal, thread: None, origin })
     }
 
     #[cfg(target_arch = "x86_64")]
     fn alarm(&mut self, seconds: u32) -> Outcome {
-        let timer = self.real_timer()?;
+        let timer = self.interval_timer(libc::ITIMER_REAL)?;
         let [_, left_ns] = self.timer_setting(timer)?;
         self.set_timer(timer, [0, u64::from(seconds) * SECOND], false)?;
         Ok(((left_ns + SECOND / 2) / SECOND).max((left_ns > 0).into()) as usize)
@@ -131,20 +136,10 @@ impl Sys<'_> {
             Arg::NULL => None,
             _ => Some([microseconds(new)?, microseconds(new.at::<libc::timeval>(1))?]),
         };
-        let mut before = [0; 2];
-        match (which, new) {
-            (libc::ITIMER_REAL, _) => {
-                let timer = self.real_timer()?;
-                before = self.timer_setting(timer)?;
-                if let Some([interval_ns, ns]) = new {
-                    self.set_timer(timer, [if ns == 0 { 0 } else { interval_ns }, ns], false)?;
-                }
-            }
-            (libc::ITIMER_VIRTUAL | libc::ITIMER_PROF, None | Some([_, 0])) => {}
-            (libc::ITIMER_VIRTUAL | libc::ITIMER_PROF, _) => {
-                return escape("timers of CPU time are not simulated");
-            }
-            _ => return errno(libc::EINVAL),
+        let timer = self.interval_timer(which)?;
+        let before = self.timer_setting(timer)?;
+        if let Some([interval_ns, ns]) = new {
+            self.set_timer(timer, [if ns == 0 { 0 } else { interval_ns }, ns], false)?;
         }
         for (index, ns) in before.into_iter().enumerate().filter(|_| old != Arg::NULL) {
             old.at::<libc::timeval>(index).write(timeval(ns))?;
@@ -153,9 +148,6 @@ impl Sys<'_> {
     }
 
     fn timer_create(&mut self, clock: i32, event: Arg, place: Arg) -> Outcome {
-        if matches!(clock, ..0 | libc::CLOCK_PROCESS_CPUTIME_ID | libc::CLOCK_THREAD_CPUTIME_ID) {
-            return escape("timers of CPU time are not simulated");
-        }
         let Some(id) = (0..TIMERS_MAX as i32).find(|id| !self.process().timers.contains_key(id))
         else {
             return errno(libc::EAGAIN);

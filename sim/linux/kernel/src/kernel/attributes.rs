@@ -167,7 +167,7 @@ impl Sys<'_> {
     }
 
     pub(super) fn prlimit(&mut self, process: Arg, resource: u32, new: Arg, old: Arg) -> Outcome {
-        use libc::{RLIMIT_AS, RLIMIT_CPU, RLIMIT_DATA, RLIMIT_FSIZE, RLIMIT_NPROC};
+        use libc::{RLIMIT_AS, RLIMIT_CPU, RLIMIT_DATA, RLIMIT_FSIZE};
         let process = self.by_pid(process.int())?;
         if resource > libc::RLIMIT_RTTIME {
             return errno(libc::EINVAL);
@@ -180,14 +180,9 @@ impl Sys<'_> {
                 return errno(libc::EINVAL);
             }
             if soft < initial_limit(resource)[0]
-                && matches!(
-                    resource,
-                    RLIMIT_AS | RLIMIT_CPU | RLIMIT_DATA | RLIMIT_FSIZE | RLIMIT_NPROC
-                )
+                && matches!(resource, RLIMIT_AS | RLIMIT_CPU | RLIMIT_DATA | RLIMIT_FSIZE)
             {
-                return escape(
-                    "limits on memory, CPU time, file size and threads are not simulated",
-                );
+                return escape("limits on memory, CPU time and file size are not simulated");
             }
             limits.insert(resource, [soft, hard]);
         }
@@ -214,6 +209,12 @@ impl Sys<'_> {
                 self.process_mut().family.orphan_signal = argument.int();
             }
             libc::PR_GET_PDEATHSIG => argument.write(self.process().family.orphan_signal)?,
+            libc::PR_SET_CHILD_SUBREAPER => {
+                self.process_mut().family.is_subreaper = argument != Arg::NULL;
+            }
+            libc::PR_GET_CHILD_SUBREAPER => {
+                argument.write(i32::from(self.process().family.is_subreaper))?;
+            }
             libc::PR_GET_DUMPABLE => return Ok(1),
             // A mapping's name shows only in /proc, and a timer need not use its slack. There are no core dumps.
             libc::PR_SET_VMA | libc::PR_SET_TIMERSLACK | libc::PR_SET_DUMPABLE => {}

@@ -8,6 +8,7 @@ const ALL: u64 = (1 << (LAST_CAPABILITY + 1)) - 1;
 pub(super) const SET_GID: u64 = 1 << 6;
 pub(super) const SET_UID: u64 = 1 << 7;
 const SET_CAPABILITIES: u64 = 1 << 8;
+pub(super) const CHANGE_ROOT: u64 = 1 << 18;
 /// The versions of `capget` and `capset`. The first has only 32 capabilities.
 const VERSIONS: [u32; 3] = [0x1998_0330, 0x2007_1026, 0x2008_0522];
 

@@ -18,18 +18,22 @@ pub(super) struct Credentials {
 
 impl Default for Credentials {
     fn default() -> Credentials {
-        Credentials::of(0)
+        Credentials::of([0, 0])
     }
 }
 
 impl Credentials {
-    pub(super) fn of(user: u32) -> Credentials {
-        Credentials { ids: [[user; 3]; 2], capabilities: Capabilities::of(user) }
+    pub(super) fn of([user, group]: [u32; 2]) -> Credentials {
+        Credentials { ids: [[user; 3], [group; 3]], capabilities: Capabilities::of(user) }
     }
 
     /// Returns the effective user and group.
     pub(super) fn effective(self) -> [u32; 2] {
         self.ids.map(|[_, id, _]| id)
+    }
+
+    pub(super) fn real_user(self) -> u32 {
+        self.ids[USER][0]
     }
 
     pub(super) fn follow_exec(&mut self) {
@@ -65,9 +69,10 @@ impl Sys<'_> {
         let id = |kind: usize, index: usize| Ok(self.credentials().ids[kind][index] as usize);
         Some(match number {
             libc::SYS_getuid => id(USER, 0),
-            libc::SYS_geteuid => id(USER, 1),
+            // A new file always gets the effective ids, which is what callers of `setfsuid` set.
+            libc::SYS_geteuid | libc::SYS_setfsuid => id(USER, 1),
             libc::SYS_getgid => id(GROUP, 0),
-            libc::SYS_getegid => id(GROUP, 1),
+            libc::SYS_getegid | libc::SYS_setfsgid => id(GROUP, 1),
             libc::SYS_getresuid => self.write_ids(USER, [a, b, c]),
             libc::SYS_getresgid => self.write_ids(GROUP, [a, b, c]),
             libc::SYS_setuid => self.set_id(USER, a),

@@ -27,7 +27,7 @@ const INPUT: ObjectId = 2;
 
 #[derive(Clone)]
 pub(super) struct Descriptor {
-    object: ObjectId,
+    pub(super) object: ObjectId,
     /// In the shared table, `None` for one that every process may use, and that stays open when its creator is killed.
     owner: Option<ProcessId>,
     closes_on_exec: bool,
@@ -432,6 +432,12 @@ impl Sys<'_> {
         if new < lowest {
             return self.duplicate_to(fd, self.free_number(lowest), flags);
         }
+        self.describe(new, object, Some(self.process_id()), flags)
+    }
+
+    /// Adds a descriptor for an object that exists.
+    pub(super) fn add_descriptor(&mut self, object: ObjectId, flags: i32) -> Outcome {
+        let new = self.next_number();
         self.describe(new, object, Some(self.process_id()), flags)
     }
 

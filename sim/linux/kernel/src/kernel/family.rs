@@ -13,13 +13,15 @@ use super::{Kernel, Outcome, Sys, errno};
 use crate::outcome::ExitStatus;
 use crate::raw::{Arg, Call, zeroed};
 
-/// Maximum number of processes on a host, with those that no parent has waited for. Each is a real one.
+/// Maximum number of running processes on a host. Each is a real one.
 const PROCESSES_MAX: usize = 256;
+/// The same with those that no parent has waited for. Process 1 may never wait for the orphans that it gets.
+const ZOMBIES_MAX: usize = 16_384;
 /// The flags that choose between the children of `fork` and of `clone`. All count as the former.
 const KINDS: i32 = libc::__WALL | libc::__WNOTHREAD;
 
 pub(super) struct Family {
-    /// `None` for the first process of a host, and for an orphan.
+    /// `None` for the first process of a host, and for an orphan that no process has adopted.
     pub(super) parent: Option<ProcessId>,
     /// With those that have ended, until it waits for them.
     children: Vec<ProcessId>,
@@ -31,6 +33,8 @@ pub(super) struct Family {
     exit_signal: i32,
     pub(super) orphan_signal: i32,
     has_executed: bool,
+    /// Whether it adopts the orphans among its descendants.
+    pub(super) is_subreaper: bool,
     /// The pidfds that were opened for it.
     pub(super) pidfds: Vec<ObjectId>,
 }
@@ -46,6 +50,7 @@ impl Family {
             exit_signal: 0,
             orphan_signal: 0,
             has_executed: false,
+            is_subreaper: false,
             pidfds: Vec::new(),
         }
     }
@@ -81,7 +86,7 @@ impl Selection {
 
 impl Kernel {
     /// Adds a process without a parent to the host of the isolated process `leader`, as `docker exec` does.
-    pub fn add_visitor(&mut self, leader: ProcessId, user: u32) -> (ProcessId, ThreadId) {
+    pub fn add_visitor(&mut self, leader: ProcessId, ids: [u32; 2]) -> (ProcessId, ThreadId) {
         let Process { socket_owner, disk_incarnation, group, .. } = self.processes[leader];
         let task = self.processes[leader].isolation.as_ref().expect("it is isolated").task.clone();
         let isolation = Isolation {
@@ -98,7 +103,7 @@ impl Kernel {
         let main = self.add_thread(id);
         self.processes[id].family = Family::first(self.processes[id].pid());
         self.threads.get_mut(&main).expect("it was just added").attributes.credentials =
-            Credentials::of(user);
+            Credentials::of(ids);
         self.wake_task(leader);
         (id, main)
     }
@@ -118,14 +123,35 @@ impl Kernel {
         for pidfd in std::mem::take(&mut self.processes[id].family.pidfds) {
             self.refresh(pidfd);
         }
+        let reaper = self.reaper_of(id);
         for child in std::mem::take(&mut self.processes[id].family.children) {
             let Process { family, is_running, .. } = &mut self.processes[child];
-            family.parent = None;
+            (family.parent, family.exit_signal) = (reaper, libc::SIGCHLD);
             if let (signal @ 1.., true) = (family.orphan_signal, *is_running) {
                 self.post_once(child, None, signal, Origin::sent(libc::SI_USER, pid, 0));
             }
+            if let Some(reaper) = reaper {
+                self.processes[reaper].family.children.push(child);
+                self.notify_parent(child);
+            }
         }
-        let Family { parent: Some(parent), exit_signal, .. } = self.processes[id].family else {
+        self.notify_parent(id);
+    }
+
+    /// Returns the process that adopts the children of `id`.
+    fn reaper_of(&self, id: ProcessId) -> Option<ProcessId> {
+        let parent = |id: &ProcessId| self.processes[*id].family.parent;
+        let mut ancestors = std::iter::successors(parent(&id), parent);
+        let leader = Some(self.processes[id].leader).filter(|it| self.processes[*it].is_init());
+        ancestors.find(|it| self.processes[*it].family.is_subreaper).or(leader)
+    }
+
+    /// Tells its parent that a process has ended, if it has.
+    fn notify_parent(&mut self, id: ProcessId) {
+        let pid = self.processes[id].pid() as i32;
+        let Family { parent: Some(parent), exit_signal, ending: Some([code, status]), .. } =
+            self.processes[id].family
+        else {
             return;
         };
         if self.processes[parent].signals.discards_children() {
@@ -160,7 +186,7 @@ impl Kernel {
                 self.processes[*parent].pid()
             }
             // As in a container, the parent of the first process is hidden.
-            process if process.leader == id => 0,
+            process if process.leader == id || self.processes[process.leader].is_init() => 0,
             _ => MANAGER as usize,
         }
     }
@@ -174,7 +200,9 @@ impl Sys<'_> {
         borrows_memory: bool,
     ) -> Outcome<(ProcessId, ThreadId)> {
         let parent = self.process_id();
-        if self.select(parent, Selection::All).len() >= PROCESSES_MAX || !self.has_room_for_thread()
+        if self.neighbours(parent).len() >= PROCESSES_MAX
+            || self.select(parent, Selection::All).len() >= ZOMBIES_MAX
+            || !self.has_room_for_thread()
         {
             return errno(libc::EAGAIN);
         }

@@ -6,6 +6,7 @@ use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use mettle_world::disk::Access;
 
 use super::{Outcome, Sys};
 use crate::outcome::{Event, Notice};
@@ -41,6 +42,11 @@ pub trait Guest {
     /// Returns what an isolated process finds at an absolute path outside its mounts. The root is the empty string.
     fn provide(&self, _path: &str) -> Outcome<Provided> {
         super::errno(libc::ENOENT)
+    }
+
+    /// Returns the mode and the owners of a provided entry, unless it has the usual ones.
+    fn access(&self, _path: &str) -> Option<Access> {
+        None
     }
 
     /// Returns the contents of a provided file.

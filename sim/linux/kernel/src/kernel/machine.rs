@@ -116,14 +116,17 @@ impl Sys<'_> {
 
     fn uname(&self) -> libc::utsname {
         let mut names: libc::utsname = zeroed();
-        let host = self.host().to_string();
+        let host = self.host_name();
         for (field, text) in [
             (&mut names.sysname, "Linux"),
             (&mut names.nodename, &host),
             (&mut names.release, RELEASE),
             (&mut names.machine, std::env::consts::ARCH),
         ] {
-            field.iter_mut().zip(text.bytes()).for_each(|(to, byte)| *to = byte as libc::c_char);
+            field[..64]
+                .iter_mut()
+                .zip(text.bytes())
+                .for_each(|(to, byte)| *to = byte as libc::c_char);
         }
         names
     }

@@ -66,7 +66,7 @@ use mettle_world::trace::Trace;
 
 use crate::outcome::{Event, Totals};
 use descriptor::{Descriptor, Object, ObjectId};
-pub use fs::{DATA_DIR, ETC_DIR, Executable, InitialFile, Root};
+pub use fs::{DATA_DIR, ETC_DIR, Executable, InitialFile, Prepared, Root};
 use guest::Guest;
 pub use machine::CPUS;
 pub use net::resolve;

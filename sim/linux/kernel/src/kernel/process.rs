@@ -91,6 +91,8 @@ pub struct Process {
     pub(super) recent: Recent,
     pub(crate) main_thread: ThreadId,
     pid: usize,
+    /// The id before that of the first thread of its host: 0, or that of an `init`.
+    base_id: usize,
     /// Counts those of its children too.
     threads_started: u64,
 }
@@ -99,6 +101,11 @@ impl Process {
     /// Returns the id that the programs of its host see.
     pub fn pid(&self) -> usize {
         self.pid
+    }
+
+    /// Returns whether it is process 1 of a container.
+    pub(super) fn is_init(&self) -> bool {
+        self.pid == 1
     }
 
     /// Returns its arguments, separated by spaces.
@@ -188,15 +195,21 @@ impl Kernel {
             recent: Recent::default(),
             main_thread,
             pid: FIRST_ID + main_thread,
+            base_id: MANAGER as usize,
             threads_started: 0,
         };
         self.processes.push(process);
         self.processes.len() - 1
     }
 
-    /// Adds a process of `user` with its own address space, and its main thread, if `host` is booted. It replaces those
-    /// of an earlier incarnation.
-    pub fn add_isolated_process(&mut self, host: Host, user: u32) -> Option<(ProcessId, ThreadId)> {
+    /// Adds a process of a user and a group with its own address space, and its main thread, if `host` is booted. It
+    /// replaces those of an earlier incarnation. With `is_init`, it is process 1.
+    pub fn add_isolated_process(
+        &mut self,
+        host: Host,
+        ids: [u32; 2],
+        is_init: bool,
+    ) -> Option<(ProcessId, ThreadId)> {
         let owner = self.net.with(|net, _| net.process_on(host))?;
         if self.running_on(host).is_some_and(|old| self.processes[old].socket_owner == owner) {
             return None;
@@ -217,9 +230,12 @@ impl Kernel {
             self.processes[id].files = ProcessFiles::in_root();
         }
         self.clocks.wake_on_change(host, self.waker(id, Wakeup::ClockChanged));
+        if is_init {
+            self.processes[id].base_id = 0;
+        }
         let main = self.add_thread(id);
         self.processes[id].family = Family::first(self.processes[id].pid);
-        self.threads.get_mut(&main)?.attributes.credentials = Credentials::of(user);
+        self.threads.get_mut(&main)?.attributes.credentials = Credentials::of(ids);
         Some((id, main))
     }
 
@@ -227,11 +243,11 @@ impl Kernel {
         let id = self.totals.threads as ThreadId;
         self.totals.threads += 1;
         let leader = self.processes[process].leader;
-        let Process { socket_owner, group, threads_started, .. } = &mut self.processes[leader];
+        let Process { socket_owner, group, base_id, threads_started, .. } =
+            &mut self.processes[leader];
         *threads_started += 1;
         let ordinal = socket_owner.incarnation << 32 | *threads_started;
-        let tid =
-            if *group == 0 { FIRST_ID + id } else { MANAGER as usize + *threads_started as usize };
+        let tid = if *group == 0 { FIRST_ID + id } else { *base_id + *threads_started as usize };
         let thread = Thread {
             process,
             tid,
@@ -352,7 +368,16 @@ impl Sys<'_> {
     }
 
     pub(super) fn has_room_for_thread(&self) -> bool {
+        let user = self.credentials().real_user();
+        let is_of_user = |thread: &&Thread| {
+            thread.group == self.process().group
+                && thread.attributes.credentials.real_user() == user
+        };
+        let limit = self.process().attributes.limits.get(&libc::RLIMIT_NPROC).filter(|_| user != 0);
         self.threads.len() < THREADS_MAX
+            && limit.is_none_or(|[soft, _]| {
+                (self.threads.values().filter(is_of_user).count() as u64) < *soft
+            })
     }
 
     pub(super) fn pid(&self) -> usize {

@@ -305,9 +305,9 @@ impl Sys<'_> {
         let own = self.process_id();
         let mut targets = self.select(own, selection);
         match selection {
-            Selection::All => targets.retain(|id| *id != own),
+            Selection::All => targets.retain(|id| *id != own && !self.processes[*id].is_init()),
             // Like any `init`, the manager exists, and ignores signals.
-            Selection::One(pid) if pid == MANAGER as usize => return Ok(0),
+            Selection::One(pid) if pid == MANAGER as usize && targets.is_empty() => return Ok(0),
             _ => {}
         }
         if targets.is_empty() {
@@ -334,6 +334,7 @@ impl Sys<'_> {
         signal: i32,
     ) -> Outcome {
         match signal {
+            1..=64 if self.is_shielded(process, signal) => Ok(0),
             1..=64 if self.processes[process].is_running => {
                 let guest = self.guest;
                 guest.before_raise(self, signal)?;
@@ -344,6 +345,17 @@ impl Sys<'_> {
             0..=64 => Ok(0),
             _ => errno(libc::EINVAL),
         }
+    }
+
+    /// Process 1 gets only those signals of its container that it handles or blocks. An `abort` still ends it.
+    fn is_shielded(&self, process: ProcessId, signal: i32) -> bool {
+        let target = &self.processes[process];
+        let mut own = self.threads.values().filter(|it| it.process == process);
+        target.is_init()
+            && (process != self.process_id()
+                || bit(signal) & (bit(libc::SIGTERM) | bit(libc::SIGINT) | bit(libc::SIGHUP)) != 0)
+            && !target.signals.action(signal).has_handler()
+            && own.all(|it| (it.signals.mask | it.signals.awaited) & bit(signal) == 0)
     }
 
     /// Replaces the thread's mask until the end of the call, unless `set` is null.

@@ -47,7 +47,7 @@ pub(super) fn timeval(ns: u64) -> libc::timeval {
 }
 
 #[derive(Clone, Copy)]
-enum Clock {
+pub(super) enum Clock {
     Wall,
     Monotonic,
     /// The monotonic clock, and the time for which the host was suspended.
@@ -110,11 +110,11 @@ impl Sys<'_> {
         (self.uptime_ns(self.host()) / SECOND) as i64
     }
 
-    fn clock(&self, id: Arg) -> Outcome<Clock> {
+    pub(super) fn clock(&self, id: i32) -> Outcome<Clock> {
         // A negative id has a complemented process or thread id above three bits, of which this one means a thread.
         const OF_THREAD: i32 = 4;
-        let owner = !(id.int() >> 3);
-        match id.int() {
+        let owner = !(id >> 3);
+        match id {
             libc::CLOCK_REALTIME
             | libc::CLOCK_REALTIME_COARSE
             | libc::CLOCK_REALTIME_ALARM
@@ -150,7 +150,7 @@ impl Sys<'_> {
     }
 
     pub(super) fn clock_getres(&self, clock: Arg, resolution: Arg) -> Outcome {
-        self.clock(clock)?;
+        self.clock(clock.int())?;
         if resolution != Arg::NULL {
             resolution.write(timespec(1))?;
         }
@@ -181,7 +181,7 @@ impl Sys<'_> {
     }
 
     pub(super) fn clock_gettime(&mut self, clock: Arg, time: Arg) -> Outcome {
-        time.write(timespec(self.read_clock(self.clock(clock)?)))?;
+        time.write(timespec(self.read_clock(self.clock(clock.int())?)))?;
         Ok(0)
     }
 
@@ -231,7 +231,7 @@ impl Sys<'_> {
         time: Arg,
         remainder: Arg,
     ) -> Outcome {
-        let clock = self.clock(clock)?;
+        let clock = self.clock(clock.int())?;
         if matches!(clock, Clock::Process(_) | Clock::Thread(_)) {
             return escape("sleeping on a CPU clock is not simulated");
         }

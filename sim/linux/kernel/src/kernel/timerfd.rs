@@ -6,7 +6,7 @@ use super::alarm::Alarm;
 use super::descriptor::{CREATION_FLAGS, DescriptorKind, ObjectId};
 use super::io::Buffers;
 use super::poll::{READABLE, Readiness};
-use super::time::{nanoseconds, timespec};
+use super::time::{Clock, TICK_NS, nanoseconds, timespec};
 use super::{Kernel, Outcome, Sys, errno, escape, now_ns};
 use crate::raw::Arg;
 
@@ -17,6 +17,8 @@ pub(super) struct Timer {
     clock: i32,
     /// The signal that it sends, if it has no descriptor.
     pub(super) alarm: Option<Alarm>,
+    /// The clock of a process or a thread, if it measures CPU time.
+    pub(super) cpu: Option<Clock>,
     /// Whether `due_ns` is on the wall clock. A relative timer ignores the steps of that clock.
     is_wall: bool,
     /// The clock's reading at the first expiry that has not been read (ns).
@@ -37,7 +39,15 @@ impl Timer {
             CLOCK_MONOTONIC => CLOCK_MONOTONIC,
             _ => return errno(libc::EINVAL),
         };
-        Ok(Timer { host, clock, alarm: None, is_wall: false, due_ns: None, interval_ns: 0 })
+        Ok(Timer {
+            host,
+            clock,
+            alarm: None,
+            cpu: None,
+            is_wall: false,
+            due_ns: None,
+            interval_ns: 0,
+        })
     }
 
     /// Returns the number of expiries when the clock reads `ns`, and its reading at the next.
@@ -53,10 +63,24 @@ impl Timer {
 }
 
 impl Kernel {
+    /// Returns the reading of a timer's clock (ns).
+    fn timer_reading(&self, timer: &Timer) -> u64 {
+        match timer.cpu {
+            Some(Clock::Process(id)) => self.cpu_ns(id),
+            Some(Clock::Thread(id)) => self.threads.get(&id).map_or(0, |thread| thread.cpu_ns),
+            _ => self.reading_on(timer.host, timer.is_wall),
+        }
+    }
+
     pub(super) fn timer_readiness(&self, timer: &Timer) -> Readiness {
-        match timer.due_ns.map(|ns| ns.saturating_sub(self.reading_on(timer.host, timer.is_wall))) {
+        match timer.due_ns.map(|ns| ns.saturating_sub(self.timer_reading(timer))) {
             None => Readiness::of(0),
             Some(0) => Readiness::of(READABLE),
+            // A host has one CPU, so the timer cannot expire sooner. Linux too looks at it only once a tick.
+            Some(ns) if timer.cpu.is_some() => Readiness {
+                next_ns: Some(now_ns().saturating_add(ns.max(TICK_NS))),
+                ..Readiness::of(0)
+            },
             Some(ns) => {
                 let at_ns = self
                     .clocks
@@ -69,7 +93,7 @@ impl Kernel {
     /// Returns a timer, and the reading of its clock (ns).
     pub(super) fn timer(&mut self, id: ObjectId) -> Outcome<(Timer, u64)> {
         let DescriptorKind::Timer(timer) = self.get(id)?.kind else { return errno(libc::EINVAL) };
-        Ok((timer, self.reading_on(timer.host, timer.is_wall)))
+        Ok((timer, self.timer_reading(&timer)))
     }
 
     /// Returns a timer's interval, and the time until it next expires or 0 (ns).
@@ -88,7 +112,7 @@ impl Kernel {
         let (timer, _) = self.timer(id)?;
         let (is_wall, monotonic_ns) = (
             timer.clock == libc::CLOCK_REALTIME && is_absolute,
-            self.reading_on(timer.host, false),
+            self.timer_reading(&Timer { is_wall: false, ..timer }),
         );
         let due_ns = (ns > 0).then(|| match (is_absolute, timer.clock) {
             (false, _) => monotonic_ns.saturating_add(ns),

@@ -8,6 +8,10 @@ pub fn name(number: c_long) -> &'static str {
     syscalls::Sysno::new(number as usize).map_or("unknown", |call| call.name())
 }
 
+pub fn is_call(name: &str) -> bool {
+    name.parse::<syscalls::Sysno>().is_ok()
+}
+
 /// Returns the escape for a call that has no implementation.
 pub fn reject(number: c_long) -> Outcome {
     let name = name(number);

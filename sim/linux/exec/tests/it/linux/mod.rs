@@ -23,6 +23,7 @@ macro_rules! call {
 
 mod aio;
 mod channels;
+mod containers;
 mod locks;
 mod machine;
 mod processes;
@@ -40,6 +41,7 @@ pub(crate) fn run(name: &str) -> bool {
     let guests = [
         aio::GUESTS,
         channels::GUESTS,
+        containers::GUESTS,
         locks::GUESTS,
         machine::GUESTS,
         processes::GUESTS,
@@ -120,6 +122,11 @@ fn the_machine_is_as_on_linux() {
 #[test(needs(PTRACE))]
 fn asynchronous_io_is_as_on_linux() {
     compare(aio::GUESTS);
+}
+
+#[test(needs(PTRACE))]
+fn the_calls_of_entry_points_are_as_on_linux() {
+    compare(containers::GUESTS);
 }
 
 #[test(needs(PTRACE))]

@@ -4,7 +4,7 @@ use libc::{RENAME_EXCHANGE, RENAME_NOREPLACE};
 use mettle_world::disk::{Completion, FileId, Listed, Name, NewFile};
 
 use super::metadata::{identity, inode_number, with_special_kind};
-use super::mount::{Node, UPPER};
+use super::mount::Node;
 use super::path::{At, Place, Resolved};
 use crate::kernel::descriptor::ObjectId;
 use crate::kernel::{Outcome, Sys, errno, escape};
@@ -125,7 +125,7 @@ impl Sys<'_> {
         };
         let mut source = self.find(from, flags & libc::AT_EMPTY_PATH | follow)?;
         let (mount, name) = self.new_name(to, false)?;
-        if mount == UPPER && matches!(source, Place::Outside(_)) {
+        if Some(mount) == self.upper() && matches!(source, Place::Outside(_)) {
             source = Place::Inside(self.changeable(&source)?);
         }
         let Some(node) = source.node().filter(|node| node.mount == mount) else {

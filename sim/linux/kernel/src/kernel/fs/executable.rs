@@ -131,7 +131,7 @@ impl Sys<'_> {
     }
 
     fn own_loader(&mut self, program: &Contents) -> Outcome<Option<Arc<File>>> {
-        let has_own = self.overlay().is_some_and(|overlay| overlay.root.has_own_loader);
+        let has_own = self.overlay().is_some_and(|overlay| overlay.has_own_loader);
         let Some(path) = has_own.then(|| loader_path(program)).flatten() else { return Ok(None) };
         let place = self.resolve_text(libc::AT_FDCWD, &path, &|_| true)?.existing()?;
         let contents = self.program_contents(&place)?;

@@ -10,6 +10,7 @@ use super::outside::{DIRECTORY, Outside};
 use super::path::Place;
 use crate::kernel::Sys;
 use crate::kernel::capabilities::LAST_CAPABILITY;
+use crate::kernel::descriptor::ObjectId;
 use crate::kernel::guest::Provided;
 use crate::kernel::machine::{CPUS, MEMORY_BYTES, RELEASE};
 use crate::kernel::process::ProcessId;
@@ -45,7 +46,7 @@ const FILES: [(&str, Text); 31] = [
     ("/proc/sys/fs/inotify/max_user_watches", |_| WATCHES_MAX.to_string()),
     ("/proc/sys/kernel/cap_last_cap", |_| LAST_CAPABILITY.to_string()),
     ("/proc/sys/kernel/pid_max", |_| (1 << 22).to_string()),
-    ("/proc/sys/kernel/hostname", |sys| sys.host().to_string()),
+    ("/proc/sys/kernel/hostname", |sys| sys.host_name()),
     ("/proc/sys/kernel/osrelease", |_| RELEASE.to_owned()),
     ("/proc/sys/kernel/random/boot_id", boot_id),
     ("/proc/sys/kernel/random/uuid", |sys| uuid(&sys.random(16))),
@@ -102,8 +103,9 @@ fn memory() -> String {
 }
 
 fn mounts(sys: &mut Sys) -> String {
-    let points = sys.layout().points.iter().enumerate();
-    points.fold("/dev/root / ext4 ro 0 0".to_owned(), |text, (mount, point)| {
+    let points = sys.layout().points.iter().enumerate().filter(|(_, point)| !point.is_empty());
+    let mode = if sys.upper() == Some(super::mount::DISK) { "rw" } else { "ro" };
+    points.fold(format!("/dev/root / ext4 {mode} 0 0"), |text, (mount, point)| {
         let (device, kind) =
             if mount == super::mount::DISK { ("/dev/vdb", "ext4") } else { ("tmpfs", "tmpfs") };
         format!("{text}\n{device} {point} {kind} rw 0 0")
@@ -147,8 +149,7 @@ impl Sys<'_> {
             return paths().any(|it| within(it, path).is_some()).then_some(DIRECTORY);
         };
         let text = match name {
-            "" | "task" => return Some(DIRECTORY),
-            "fd" if id == self.process_id() => return Some(DIRECTORY),
+            "" | "fd" | "task" => return Some(DIRECTORY),
             "exe" => return link(self.processes[id].program.0.clone()),
             "cwd" => {
                 return link(String::from_utf8_lossy(&self.working_directory(id).ok()?).into());
@@ -177,15 +178,31 @@ impl Sys<'_> {
                 all.map(|id| self.processes[id].pid().to_string()).collect()
             }
             Some((_, "")) => OF_PROCESS.map(str::to_owned).into(),
-            Some((_, "fd")) => self.table().keys().map(i32::to_string).collect(),
+            Some((id, "fd")) => {
+                let tables = self.processes[id].isolation.iter();
+                tables.flat_map(|own| own.descriptors.keys()).map(i32::to_string).collect()
+            }
             Some((id, "task")) => self.tasks(id),
             _ => Vec::new(),
         }
     }
 
-    /// Returns whether `path` is the directory of the caller's descriptors.
-    pub(super) fn is_descriptors(&self, path: &str) -> bool {
-        path == "/proc/self/fd" || self.process_at(path) == Some((self.process_id(), "fd"))
+    /// Returns the process whose descriptors are in the directory `path`. An `init` has those of the first process.
+    pub(super) fn descriptors_at(&self, path: &str) -> Option<ProcessId> {
+        match path {
+            "/proc/self/fd" => Some(self.process_id()),
+            "/proc/1/fd" if self.is_isolated() => Some(self.process().leader),
+            _ => self.process_at(path).filter(|(_, name)| *name == "fd").map(|(id, _)| id),
+        }
+    }
+
+    /// Returns the object of an entry in such a directory.
+    pub(super) fn object_at(&self, directory: &str, name: &[u8]) -> Option<ObjectId> {
+        let fd = str::from_utf8(name).ok()?.parse().ok()?;
+        match &self.processes[self.descriptors_at(directory)?].isolation {
+            Some(own) => own.descriptors.get(&fd).map(|descriptor| descriptor.object),
+            None => self.object(fd).ok(),
+        }
     }
 
     /// Splits a path within the directory of a running process.

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use mettle_world::disk::{Caller, FileId, IoMode, Name, NewFile, Volume};
 
 use super::mount::{DISK, ETC_DIR};
+use super::root::Prepared;
 use crate::kernel::{Outcome, Sys, now_ns};
 
 /// A file or a directory of an initial disk.
@@ -12,6 +13,8 @@ pub struct InitialFile {
     pub path: String,
     /// With `S_IFLNK`, it is a link to its contents.
     pub mode: u32,
+    /// Its user and group, if they are not the caller's.
+    pub owners: Option<[u32; 2]>,
     /// `None` for a directory.
     pub contents: Option<Bytes>,
 }
@@ -42,24 +45,35 @@ impl Sys<'_> {
         self.host().member().is_some() && self.volume(DISK, |volume, _| volume.is_empty())
     }
 
-    /// Gives the disk to the caller's user, with durable copies of `files`. That takes no time, and meets no fault.
-    pub fn install(&mut self, files: Vec<InitialFile>) -> Outcome<()> {
-        self.fill(DISK, files)
+    /// Gives the disk to the caller's user, with durable copies of `files` and of the `prepared` directories. That takes
+    /// no time, and meets no fault.
+    pub fn install(&mut self, files: Vec<InitialFile>, prepared: &[Prepared]) -> Outcome<()> {
+        self.fill(DISK, files, prepared)
     }
 
     /// Replaces the contents of `/etc`, unless the test reads the real one.
     pub fn install_etc(&mut self, files: Vec<InitialFile>) -> Outcome<()> {
         let mount = self.layout().points.iter().position(|point| point == ETC_DIR);
-        mount.map_or(Ok(()), |mount| self.fill(mount, files))
+        mount.map_or(Ok(()), |mount| self.fill(mount, files, &[]))
     }
 
-    fn fill(&mut self, mount: usize, files: Vec<InitialFile>) -> Outcome<()> {
+    fn fill(
+        &mut self,
+        mount: usize,
+        files: Vec<InitialFile>,
+        prepared: &[Prepared],
+    ) -> Outcome<()> {
         let (mut source, user) = (Volume::in_memory(self.streams), self.user());
         let caller =
             Caller { now_ns: now_ns(), incarnation: source.boot(now_ns()), mode: IoMode::Waiting };
-        source.set_creator(self.credentials().effective());
         source.set_wall_clock(self.reading(true));
-        files.into_iter().try_for_each(|file| add(&mut source, caller, file))?;
+        for file in files {
+            source.set_creator(file.owners.unwrap_or(self.credentials().effective()));
+            add(&mut source, caller, file)?;
+        }
+        for Prepared { by, from, to } in prepared {
+            source.copy_directory(&self.disk.snapshot(*by), &from[1..], &to[1..])?;
+        }
         self.issue(mount, |volume, caller| volume.install(caller.now_ns, &source, user));
         Ok(())
     }

@@ -95,9 +95,10 @@ impl Kernel {
         for id in self.machine_of(process).files.inotifies.clone() {
             let Ok(inotify) = self.inotify(id) else { continue };
             let Some(&watch) = inotify.watches.get(&target) else { continue };
-            let is_wanted = watch.mask & mask & libc::IN_ALL_EVENTS != 0;
+            let is_wanted = watch.mask & mask & libc::IN_ALL_EVENTS != 0
+                && watch.mask & mask & libc::IN_EXCL_UNLINK == 0;
             if is_wanted {
-                inotify.push(watch.id, mask, cookie, name);
+                inotify.push(watch.id, mask & !libc::IN_EXCL_UNLINK, cookie, name);
             }
             if mask == libc::IN_DELETE_SELF || is_wanted && watch.mask & libc::IN_ONESHOT != 0 {
                 inotify.remove(target);
@@ -122,6 +123,9 @@ impl Kernel {
         });
         if let Some((file, name)) = entry {
             self.deliver(process, Node { file, ..node }, with_kind(node, mask), 0, &name);
+        } else if let Some(name) = self.machine_of(process).files.unlinked.get(&node) {
+            let ((file, name), mask) = (name.parts(), with_kind(node, mask) | libc::IN_EXCL_UNLINK);
+            self.deliver(process, Node { file, ..node }, mask, 0, &name);
         }
         self.deliver(process, node, with_kind(node, mask), 0, b"");
     }
@@ -131,6 +135,7 @@ impl Kernel {
         if self.is_watching(process)
             && !self.volume_of(process, node.mount, |volume, _| volume.is_in_use(node.file))
         {
+            self.machine_of(process).files.unlinked.remove(&node);
             self.deliver(process, node, libc::IN_DELETE_SELF, 0, b"");
         }
     }
@@ -170,6 +175,10 @@ impl Sys<'_> {
     }
 
     pub(super) fn announce_removal(&mut self, node: Node, name: &Name) {
+        let process = self.process_id();
+        if self.is_watching(process) {
+            self.machine().files.unlinked.insert(node, name.clone());
+        }
         self.announce_lost_name(node);
         self.announce_entry(node, name, libc::IN_DELETE, 0);
     }
@@ -201,9 +210,14 @@ impl Sys<'_> {
         }
         self.inotify(id)?;
         let flags = if has(libc::IN_DONT_FOLLOW) { libc::AT_SYMLINK_NOFOLLOW } else { 0 };
-        let place = self.find((libc::AT_FDCWD, path), flags)?;
-        if self.stat(&place)?.kind != libc::S_IFDIR && has(libc::IN_ONLYDIR) {
+        let mut place = self.find((libc::AT_FDCWD, path), flags)?;
+        let is_directory = self.stat(&place)?.kind == libc::S_IFDIR;
+        if !is_directory && has(libc::IN_ONLYDIR) {
             return errno(libc::ENOTDIR);
+        }
+        // The events of a provided directory are those of its twin.
+        if is_directory && matches!(&place, Place::Outside(path) if self.is_overlaid(path)) {
+            place = Place::Inside(self.changeable(&place)?);
         }
         let inotify = self.inotify(id)?;
         let target = identity(&place);

@@ -77,6 +77,9 @@ impl Sys<'_> {
                 }
             },
         };
+        if let Place::Outside(path) = place {
+            metadata.access = self.guest.access(path).unwrap_or(metadata.access);
+        }
         (metadata.links, metadata.allocated_bytes) = (1, metadata.len.next_multiple_of(PAGE));
         Ok(metadata)
     }
@@ -159,7 +162,10 @@ impl Sys<'_> {
 
     pub(super) fn statfs(&mut self, place: &Place, buffer: Arg) -> Outcome {
         self.stat(place)?;
-        let mount = place.node().map(|node| node.mount);
+        let mount = match place {
+            Place::Outside(path) if self.is_overlaid(path) => self.upper().filter(|it| *it == DISK),
+            _ => place.node().map(|node| node.mount),
+        };
         let (used, free) = mount.map_or((0, u64::MAX), |it| {
             self.volume(it, |volume, _| (volume.used_bytes(), volume.free_bytes()))
         });

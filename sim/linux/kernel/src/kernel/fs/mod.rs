@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `mount`, `path` | the file systems of a host, and path resolution |
 //! | `outside`, `generated` | the read-only files around those, and among them `/proc`, `/sys` and `/dev` |
-//! | `overlay` | changes to those files, where the root is writable |
+//! | `root`, `overlay`, `container` | changes to those files, where the root is writable |
 //! | `initial`, `executable` | the first files of a disk, and the programs that `exec` finds |
 //! | `open`, `directory`, `metadata` | open files, names, and `stat` |
 //! | `file`, `growth`, `resize`, `copy`, `mapping`, `mirror` | the contents of files |
@@ -16,6 +16,7 @@
     reason = "the six arguments mean something else in each call"
 )]
 
+mod container;
 mod copy;
 mod directory;
 mod executable;
@@ -34,6 +35,7 @@ mod outside;
 mod overlay;
 mod path;
 mod resize;
+mod root;
 mod sync;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +51,7 @@ pub(super) use mapping::real;
 pub use mount::{DATA_DIR, ETC_DIR};
 pub(super) use mount::{Mounts, Node};
 pub(super) use open::File;
-pub use overlay::Root;
+pub use root::{Prepared, Root};
 
 /// The same on all architectures, but `libc` does not have it for each.
 const SYS_FCHMODAT2: libc::c_long = 452;
@@ -59,12 +61,19 @@ const SYS_FCHMODAT2: libc::c_long = 452;
 pub(super) struct ProcessFiles {
     /// The working directory, if it was changed.
     directory: Option<path::Place>,
+    /// The root directory, if it was changed.
+    root: Option<path::Place>,
 }
 
 impl ProcessFiles {
     /// Returns the state of a process that starts in the root directory.
     pub(super) fn in_root() -> ProcessFiles {
-        ProcessFiles { directory: Some(path::Place::Outside(String::new())) }
+        ProcessFiles { directory: Some(path::Place::Outside(String::new())), root: None }
+    }
+
+    /// Returns the directories that it keeps open.
+    fn held(&self) -> impl Iterator<Item = Node> {
+        self.directory.iter().chain(&self.root).filter_map(path::Place::node)
     }
 }
 
@@ -75,6 +84,8 @@ pub(super) struct HostFiles {
     /// The record lock that each thread waits for.
     awaited_locks: BTreeMap<ThreadId, lock::Lock>,
     inotifies: BTreeSet<ObjectId>,
+    /// The last name of each removed file that is still open.
+    unlinked: BTreeMap<Node, mettle_world::disk::Name>,
     /// The number of renames, which pairs the two events of each.
     renames: u32,
     growth: growth::Growth,
@@ -104,6 +115,9 @@ impl Sys<'_> {
             libc::SYS_utimensat => self.utimensat(at, c, d.int()),
             libc::SYS_getcwd => self.getcwd(a, b.size()),
             libc::SYS_chdir => self.find((libc::AT_FDCWD, a), 0).and_then(|it| self.chdir(it)),
+            libc::SYS_chroot if self.is_isolated() => {
+                self.find((libc::AT_FDCWD, a), 0).and_then(|it| self.chroot(it))
+            }
             libc::SYS_fchdir => self.place_of(fd).and_then(|it| self.chdir(it)),
             libc::SYS_lseek => self.lseek(fd, b.long(), c.int()),
             libc::SYS_flock => self.flock(fd, b.int()),

@@ -6,7 +6,6 @@ use std::path::{Component, Path, PathBuf};
 use mettle_world::disk::{self, Caller, Completion, Due, FileId, IoMode, Volume};
 use mettle_world::host::Host;
 
-use super::path::Place;
 use super::{HostFiles, ProcessFiles};
 use crate::kernel::process::ProcessId;
 use crate::kernel::scheduler::{Deadline, Wait};
@@ -92,6 +91,13 @@ impl Layout {
         Layout::new(readable, &["/run".into(), ETC_DIR.into()], &[])
     }
 
+    /// The disk of a container has no mount point, because it is the upper file system of the root.
+    pub(super) fn of_container(in_memory: &[String]) -> Layout {
+        let mut points = vec![String::new(), "/dev/shm".to_owned()];
+        points.extend_from_slice(in_memory);
+        Layout { exits: vec![Vec::new(); points.len()], points, readable: Vec::new() }
+    }
+
     fn new(readable: &[PathBuf], in_memory: &[PathBuf], project: &[String]) -> Layout {
         let readable: Vec<String> = readable.iter().map(normal).collect();
         let temporary = TEMPORARY.into_iter().map(PathBuf::from).chain(in_memory.iter().cloned());
@@ -143,9 +149,7 @@ impl Kernel {
     /// Frees what an ended process still holds.
     pub(in crate::kernel) fn release_files(&mut self, process: ProcessId) {
         self.release_record_locks(process);
-        if let Some(Place::Inside(Node { mount, file })) =
-            self.processes[process].files.directory.take()
-        {
+        for Node { mount, file } in std::mem::take(&mut self.processes[process].files).held() {
             self.volume_of(process, mount, |volume, caller| volume.release(caller, file));
         }
     }
@@ -173,13 +177,16 @@ impl Kernel {
 
 impl Sys<'_> {
     pub(super) fn layout(&self) -> &Layout {
-        if self.is_isolated() { &self.mounts.isolated } else { &self.mounts.shared }
+        if !self.is_isolated() {
+            return &self.mounts.shared;
+        }
+        self.overlay().and_then(|overlay| overlay.layout.as_ref()).unwrap_or(&self.mounts.isolated)
     }
 
     /// Returns the state of a new child.
     pub(in crate::kernel) fn copy_files(&mut self) -> ProcessFiles {
         let files = self.process().files.clone();
-        if let Some(Place::Inside(Node { mount, file })) = files.directory {
+        for Node { mount, file } in files.held() {
             self.volume(mount, |volume, _| volume.hold(file));
         }
         files

@@ -148,10 +148,14 @@ impl Sys<'_> {
             }
         }
         if let Some(Place::Anonymous(kind)) = resolved.found {
-            // It is in /proc/self/fd.
-            let fd = String::from_utf8_lossy(&resolved.last).parse().ok();
-            return match fd.filter(|_| matches!(kind, libc::S_IFIFO | libc::S_IFCHR)) {
-                Some(fd) => self.duplicate(fd, 0, flags),
+            let object = match (&resolved.parent, kind) {
+                (Place::Outside(descriptors), libc::S_IFIFO | libc::S_IFCHR) => {
+                    self.object_at(descriptors, &resolved.last)
+                }
+                _ => None,
+            };
+            return match object {
+                Some(object) => self.add_descriptor(object, flags),
                 None => errno(libc::ENXIO),
             };
         }

@@ -1,4 +1,5 @@
-//! Makes a host's root writable, as in a container: a change goes to a file system in memory, which each start empties.
+//! Makes a host's root writable. A change goes to an *upper* file system: the disk of a container, and otherwise one in
+//! memory, which each start empties.
 //!
 //! A provided directory stays [`Place::Outside`]. Once it changes, it gets a *twin* at the same path in the upper file
 //! system, which holds its new entries and its metadata. A provided file is copied there before it changes, and then
@@ -8,57 +9,84 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use mettle_world::disk::{FileId, Name, NewFile};
 
-use super::mount::{DISK, Node, UPPER, within};
+use super::container::RECORDS;
+use super::mount::{DISK, Layout, Node, UPPER, within};
 use super::outside::Outside;
 use super::path::{Place, Resolved};
+use super::root::Root;
 use crate::kernel::guest::Provided;
 use crate::kernel::{Outcome, Sys, errno};
 
 /// The directories that the kernel fills.
 const SPECIAL: [&str; 3] = ["/dev", "/proc", "/sys"];
 
-/// How the root of a host differs from the usual one, which is read-only.
-#[derive(Clone, Debug, Default)]
-pub struct Root {
-    /// The directories, besides `/data`, that are on the disk. Each is stored there under its own path.
-    pub on_disk: Vec<String>,
-    /// Whether a program gets the dynamic loader of this root, and not that of the real machine.
-    pub has_own_loader: bool,
-}
-
 pub(super) struct Overlay {
-    pub(super) root: Root,
-    twins: BTreeMap<String, FileId>,
+    /// The mount of the upper file system.
+    pub(super) upper: usize,
+    /// The mounts of a container.
+    pub(super) layout: Option<Layout>,
+    pub(super) has_own_loader: bool,
+    host_name: Option<String>,
+    volumes: Vec<String>,
+    pub(super) twins: BTreeMap<String, FileId>,
     /// The provided paths that were removed or copied.
-    hidden: BTreeSet<String>,
+    pub(super) hidden: BTreeSet<String>,
 }
 
 fn split(path: &str) -> (&str, &str) {
     path.rsplit_once('/').unwrap_or(("", path))
 }
 
-fn upper(file: FileId) -> Node {
-    Node { mount: UPPER, file }
-}
-
 impl Sys<'_> {
-    /// Gives the caller's host a writable root without any changes.
-    pub fn mount_root(&mut self, mut root: Root) {
+    /// Gives the caller's host a writable root.
+    pub fn mount_root(&mut self, root: &Root) {
         let host = self.host();
-        self.clear_memory_volume(host, UPPER);
-        if host.member().is_none() {
-            root.on_disk.clear();
+        let is_node = host.member().is_some();
+        let image = root.image.as_ref().filter(|_| is_node);
+        let volumes: Vec<&str> = root.volumes().into_iter().filter(|_| is_node).collect();
+        self.machine().files.overlay = Some(Box::new(Overlay {
+            upper: if image.is_some() { DISK } else { UPPER },
+            layout: image.map(|_| Layout::of_container(&root.in_memory)),
+            has_own_loader: root.image.is_some(),
+            host_name: root.host_name.clone().filter(|_| is_node),
+            volumes: volumes.iter().map(|path| (*path).to_owned()).collect(),
+            twins: [(String::new(), FileId::ROOT)].into(),
+            hidden: BTreeSet::new(),
+        }));
+        if let Some(image) = image {
+            self.clear_temporary_files(host);
+            self.load_changes(image.file_name().unwrap_or_default().as_encoded_bytes(), &volumes);
+        } else {
+            self.clear_memory_volume(host, UPPER);
         }
-        let twins = [(String::new(), FileId::ROOT)].into();
-        self.machine().files.overlay =
-            Some(Box::new(Overlay { root, twins, hidden: BTreeSet::new() }));
+    }
+
+    pub(in crate::kernel) fn host_name(&self) -> String {
+        let own = self.overlay().and_then(|overlay| overlay.host_name.clone());
+        own.unwrap_or_else(|| self.host().to_string())
+    }
+
+    /// Returns the mount of the upper file system, if the root is writable.
+    pub(super) fn upper(&self) -> Option<usize> {
+        self.overlay().map(|overlay| overlay.upper)
+    }
+
+    fn is_volume(&self, path: &str) -> bool {
+        self.overlay().is_some_and(|overlay| overlay.volumes.iter().any(|it| it == path))
+    }
+
+    fn hide(&mut self, path: &str) {
+        self.overlay_mut().hidden.insert(path.to_owned());
+        if self.upper() == Some(DISK) {
+            self.record_hidden(path);
+        }
     }
 
     pub(super) fn overlay(&self) -> Option<&Overlay> {
         self.machines.get(&self.host())?.files.overlay.as_deref()
     }
 
-    fn overlay_mut(&mut self) -> &mut Overlay {
+    pub(super) fn overlay_mut(&mut self) -> &mut Overlay {
         self.machine().files.overlay.as_mut().expect("the root is writable")
     }
 
@@ -73,12 +101,13 @@ impl Sys<'_> {
 
     /// Returns the twin of a provided directory, if that has changed.
     pub(super) fn twin(&self, path: &str) -> Option<Node> {
-        self.overlay()?.twins.get(path).copied().map(upper)
+        let overlay = self.overlay()?;
+        Some(Node { mount: overlay.upper, file: *overlay.twins.get(path)? })
     }
 
     /// Returns the file that takes the place of a provided path: a new one, or a directory of the disk.
     pub(super) fn covering(&mut self, path: &str) -> Option<Node> {
-        if self.overlay()?.root.on_disk.iter().any(|directory| directory == path) {
+        if self.is_volume(path) {
             let file = self.volume(DISK, |volume, _| {
                 let mut names = path.split('/').skip(1);
                 names.try_fold(FileId::ROOT, |parent, name| {
@@ -88,16 +117,19 @@ impl Sys<'_> {
             return Some(Node { mount: DISK, file: file? });
         }
         let (parent, name) = split(path);
-        let parent = self.twin(parent).filter(|_| self.twin(path).is_none())?;
-        self.volume(UPPER, |volume, _| volume.lookup(&Name::new(parent.file, name.as_bytes())))
-            .map(upper)
+        let is_covered = self.twin(path).is_none() && (parent, name) != ("", RECORDS);
+        let Node { mount, file } = self.twin(parent).filter(|_| is_covered)?;
+        let file =
+            self.volume(mount, |volume, _| volume.lookup(&Name::new(file, name.as_bytes())))?;
+        Some(Node { mount, file })
     }
 
     /// Returns the path under which the root shows a file of the upper file system, or of one of its directories on the
     /// disk.
     pub(super) fn path_in_root(&mut self, Node { mount, file }: Node) -> Option<String> {
-        let has_binds = !self.overlay()?.root.on_disk.is_empty();
-        if mount != UPPER && (mount != DISK || !has_binds) {
+        let overlay = self.overlay()?;
+        let is_upper = mount == overlay.upper;
+        if !is_upper && (mount != DISK || overlay.volumes.is_empty()) {
             return None;
         }
         let path = format!(
@@ -105,17 +137,17 @@ impl Sys<'_> {
             String::from_utf8_lossy(&self.volume(mount, |volume, _| volume.path(file))?)
         );
         let is_bound = |directory: &String| within(&path, directory).is_some();
-        (mount == UPPER || self.overlay()?.root.on_disk.iter().any(is_bound)).then_some(path)
+        (is_upper || self.overlay()?.volumes.iter().any(is_bound)).then_some(path)
     }
 
     /// Returns the provided directory that holds a directory, if it is one.
     pub(super) fn provided_parent(&mut self, node: Node) -> Option<String> {
         let path = self.path_in_root(node)?;
         let (parent, _) = split(&path);
-        let is_top = if node.mount == UPPER {
+        let is_top = if Some(node.mount) == self.upper() {
             self.twin(parent).is_some()
         } else {
-            self.overlay()?.root.on_disk.contains(&path)
+            self.is_volume(&path)
         };
         is_top.then(|| parent.to_owned())
     }
@@ -124,14 +156,9 @@ impl Sys<'_> {
     pub(super) fn list_changes(&mut self, path: &str, names: &mut BTreeSet<String>) {
         names.retain(|name| !self.is_hidden(&format!("{path}/{name}")));
         if let Some(twin) = self.twin(path) {
-            let listed =
-                self.volume(UPPER, |volume, caller| volume.list_after(caller, twin.file, 0).result);
-            names.extend(
-                listed
-                    .iter()
-                    .flatten()
-                    .map(|entry| String::from_utf8_lossy(&entry.name).into_owned()),
-            );
+            let entries = self.volume(twin.mount, |volume, _| volume.entries(twin.file));
+            let added = entries.iter().map(|(name, _)| String::from_utf8_lossy(name).into_owned());
+            names.extend(added.filter(|name| (path, name.as_str()) != ("", RECORDS)));
         }
     }
 
@@ -151,23 +178,22 @@ impl Sys<'_> {
             Provided::Device(_) => return errno(libc::EROFS),
         };
         let (parent, name) = split(path);
-        let name = Name::new(self.copy_up(parent)?.file, name.as_bytes());
-        self.count_growth(UPPER, metadata.len, 1)?;
-        let file = self.volume(UPPER, |volume, caller| {
-            volume.set_creator([0, 0]);
-            let file = volume.create_at(caller, name, new, metadata.access.mode | 0o200).result?;
-            if let Some(bytes) = contents.filter(|bytes| !bytes.is_empty()) {
-                volume.write(caller, file, 0, bytes).result?;
-            }
+        let Node { mount, file: parent } = self.copy_up(parent)?;
+        self.count_growth(mount, metadata.len, 1)?;
+        let mut access = metadata.access;
+        access.mode |= if self.guest.access(path).is_none() { 0o200 } else { 0 };
+        let file = self.issue(mount, |volume, _| {
+            let name = Name::new(parent, name.as_bytes());
+            let file = volume.add_durable(&name, new, access, &contents.unwrap_or_default());
             volume.set_times(file, None, Some(metadata.times.modified));
-            Ok::<_, std::io::Error>(file)
-        })?;
+            file
+        });
         if file.is_directory() {
             self.overlay_mut().twins.insert(path.to_owned(), file);
         } else {
-            self.overlay_mut().hidden.insert(path.to_owned());
+            self.hide(path);
         }
-        Ok(upper(file))
+        Ok(Node { mount, file })
     }
 
     /// Lets a call add the last component of a path to its parent.
@@ -187,19 +213,13 @@ impl Sys<'_> {
             _ if matches!(&*resolved.last, b"" | b"." | b"..") => return Ok(()),
             None => return self.copy_up_parent(resolved),
             Some(Place::Outside(path)) if self.is_overlaid(&path) => self.detach(&path, if_full)?,
-            Some(Place::Inside(node))
-                if node.mount == UPPER && resolved.parent.node().is_none() =>
-            {
-                node
-            }
+            Some(Place::Inside(node)) if Some(node.mount) == self.upper() => node,
             _ => return Ok(()),
         };
-        let path = self.path_in_root(node).unwrap_or_default();
-        // A hard link may have another path than the one that was resolved.
-        let parent = match &resolved.parent {
-            Place::Outside(parent) => parent.clone(),
-            _ => split(&path).0.to_owned(),
-        };
+        let Place::Outside(parent) = resolved.parent.clone() else { return Ok(()) };
+        if self.is_volume(&format!("{parent}/{}", String::from_utf8_lossy(&resolved.last))) {
+            return Ok(());
+        }
         resolved.parent = Place::Inside(self.copy_up(&parent)?);
         resolved.found = Some(Place::Inside(node));
         Ok(())
@@ -212,9 +232,8 @@ impl Sys<'_> {
             return errno(if_full);
         }
         let node = self.copy_up(path)?;
-        let overlay = self.overlay_mut();
-        overlay.twins.remove(path);
-        overlay.hidden.insert(path.to_owned());
+        self.overlay_mut().twins.remove(path);
+        self.hide(path);
         Ok(node)
     }
 }

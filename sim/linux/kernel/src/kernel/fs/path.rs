@@ -2,9 +2,11 @@
 
 use mettle_world::disk::{FileId, Name};
 
+use super::ProcessFiles;
 use super::mount::{DATA_DIR, DISK, ETC_DIR, Node, UPPER};
 use super::outside::Outside;
-use crate::kernel::descriptor::DescriptorKind;
+use crate::kernel::capabilities::CHANGE_ROOT;
+use crate::kernel::descriptor::{DescriptorKind, ObjectId};
 use crate::kernel::guest::Provided;
 use crate::kernel::process::ProcessId;
 use crate::kernel::{Failure, Outcome, Sys, errno, escape};
@@ -89,7 +91,11 @@ impl Sys<'_> {
     }
 
     pub(super) fn place_of(&mut self, fd: i32) -> Outcome<Place> {
-        Ok(match self.kind(fd)? {
+        self.object(fd).and_then(|id| self.place_of_object(id))
+    }
+
+    fn place_of_object(&mut self, id: ObjectId) -> Outcome<Place> {
+        Ok(match &mut self.get(id)?.kind {
             DescriptorKind::File(file) => file.place.clone(),
             &mut DescriptorKind::Pipe(end) => {
                 self.named_pipe(end).map_or(Place::Anonymous(libc::S_IFIFO), Place::Inside)
@@ -119,6 +125,7 @@ impl Sys<'_> {
     /// Returns the root of the mount at `path`, or else the path itself.
     fn enter_mount(&self, path: String) -> Outcome<Place> {
         match self.layout().points.iter().position(|point| *point == path) {
+            Some(DISK) if path.is_empty() => Ok(Place::Outside(path)),
             Some(DISK) if self.host().member().is_none() && self.overlay().is_some() => {
                 Ok(Place::Outside(path))
             }
@@ -139,9 +146,12 @@ impl Sys<'_> {
             (Place::Inside(node), _) if !node.file.is_directory() => return errno(libc::ENOTDIR),
             _ if name.len() > NAME_MAX => return errno(libc::ENAMETOOLONG),
             (_, b".") => return Ok(Some(from.clone())),
+            (_, b"..") if self.process().files.root.as_ref() == Some(from) => {
+                return Ok(Some(from.clone()));
+            }
             (Place::Outside(path), b"..") => parent_of(path),
-            (Place::Outside(path), _) if self.is_descriptors(path) => {
-                let place = text().parse().ok().and_then(|fd| self.place_of(fd).ok());
+            (Place::Outside(path), _) if self.descriptors_at(path).is_some() => {
+                let place = self.object_at(path, name).and_then(|id| self.place_of_object(id).ok());
                 return Ok(place.filter(|place| place.node().is_some() || self.is_isolated()));
             }
             (Place::Outside(path), _) => [path, &*text()].join("/"),
@@ -211,7 +221,7 @@ impl Sys<'_> {
         path: &[u8],
         follows: &dyn Fn(bool) -> bool,
     ) -> Outcome<Resolved> {
-        let root = Place::Outside(String::new());
+        let root = self.process().files.root.clone().unwrap_or(Place::Outside(String::new()));
         let mut parent = if path.starts_with(b"/") { root.clone() } else { self.start(directory)? };
         let mut pending: Vec<_> = components(path).collect();
         let (mut has_slash, mut links) = (path.ends_with(b"/"), 0);
@@ -305,8 +315,7 @@ impl Sys<'_> {
             (self.link_target(&place), libc::ENOENT)
         } else {
             let resolved = self.resolve((directory, path), &|has_slash| has_slash)?;
-            let is_descriptor =
-                matches!(&resolved.parent, Place::Outside(path) if self.is_descriptors(path));
+            let is_descriptor = matches!(&resolved.parent, Place::Outside(path) if self.descriptors_at(path).is_some());
             let place = resolved.existing()?;
             self.stat(&place)?;
             (
@@ -334,6 +343,11 @@ impl Sys<'_> {
 
     pub(super) fn getcwd(&mut self, buffer: Arg, capacity: usize) -> Outcome {
         let mut path = self.working_directory(self.process_id())?;
+        if let Some(root) = self.process().files.root.clone()
+            && let Some(rest @ ([] | [b'/', ..])) = path.strip_prefix(&self.absolute(&root)?[..])
+        {
+            path = if rest.is_empty() { b"/".to_vec() } else { rest.to_vec() };
+        }
         path.push(0);
         if path.len() > capacity {
             return errno(libc::ERANGE);
@@ -350,6 +364,21 @@ impl Sys<'_> {
     }
 
     pub(super) fn chdir(&mut self, place: Place) -> Outcome {
+        self.replace_directory(place, |files| &mut files.directory)
+    }
+
+    pub(super) fn chroot(&mut self, place: Place) -> Outcome {
+        if !self.credentials().capabilities.has(CHANGE_ROOT) {
+            return errno(libc::EPERM);
+        }
+        self.replace_directory(place, |files| &mut files.root)
+    }
+
+    fn replace_directory(
+        &mut self,
+        place: Place,
+        which: fn(&mut ProcessFiles) -> &mut Option<Place>,
+    ) -> Outcome {
         if self.stat(&place)?.kind != libc::S_IFDIR {
             return errno(libc::ENOTDIR);
         }
@@ -357,7 +386,7 @@ impl Sys<'_> {
             self.volume(mount, |volume, _| volume.hold(file));
         }
         if let Some(Place::Inside(Node { mount, file })) =
-            self.process_mut().files.directory.replace(place)
+            which(&mut self.process_mut().files).replace(place)
         {
             self.volume(mount, |volume, caller| volume.release(caller, file));
         }

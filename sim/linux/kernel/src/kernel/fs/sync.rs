@@ -16,7 +16,9 @@ impl Sys<'_> {
         let opened = self.opened(fd)?;
         match opened.place {
             Place::Inside(node) => self.sync_node(node, None, Some(opened.id)),
-            Place::Outside(_) => Ok(0),
+            Place::Outside(path) => {
+                self.twin(&path).map_or(Ok(0), |twin| self.sync_node(twin, None, None))
+            }
             Place::Anonymous(_) => errno(libc::EINVAL),
         }
     }
@@ -83,6 +85,9 @@ impl Sys<'_> {
     pub(super) fn syncfs(&mut self, fd: i32) -> Outcome {
         match self.opened(fd)?.place {
             Place::Inside(Node { mount: DISK, .. }) => self.sync_disk(true),
+            Place::Outside(path) if self.is_overlaid(&path) && self.upper() == Some(DISK) => {
+                self.sync_disk(true)
+            }
             _ => Ok(0),
         }
     }

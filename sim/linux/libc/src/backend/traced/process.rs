@@ -16,7 +16,7 @@ use mettle_world::host::Host;
 use super::agenda::{self, Due};
 use super::messages::Inbox;
 use crate::backend::{DELAYS, LOOPS, READABLE, busy, inspect, lock, locked, output, threads};
-use crate::command::{Command, Server, WritableRoot};
+use crate::command::{Command, Server};
 use crate::outcome::{ABORTED, Escape, Exit};
 use crate::raw::{self, message};
 use crate::stack::ThreadStack;
@@ -96,7 +96,7 @@ fn with_notices(
 }
 
 fn convert(mut given: Command, host: Host, is_isolated: bool) -> io::Result<mettle_exec::Command> {
-    let mut command = program(&given, is_isolated)?.user(given.user);
+    let mut command = program(&given, is_isolated)?.user(given.user).group(given.group);
     if !is_isolated && locked(&output::LISTENER).is_some() {
         command = with_notices(command, &mut given, host);
     }
@@ -117,8 +117,8 @@ fn convert(mut given: Command, host: Host, is_isolated: bool) -> io::Result<mett
         }
         command = command.env(name, value);
     }
-    if let Some(WritableRoot { image, on_disk, directory }) = given.root {
-        command = command.root(mettle_exec::Root { image, on_disk, directory });
+    if let Some(root) = given.root {
+        command = command.root(root);
     }
     for (path, contents) in given.files {
         command = command.file(&path, contents);
