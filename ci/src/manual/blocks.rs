@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use mettle_scenarios::Loader;
-use mettle_scenarios::system::{Image, Meanings, SystemFile};
+use mettle_scenarios::system::{Image, Meanings, Openers, Program, Role, Stack, SystemFile};
 use mettle_sweep::known::Known;
 use mettle_testing::transcript;
 
@@ -110,7 +110,23 @@ fn load_system(text: &str) -> Result<(), String> {
         Ok(Image { entry_point: vec!["server".to_owned()], ..Image::default() })
     };
     let file = project.path().join("system.toml");
-    SystemFile::parse_with_images(&file, text, &BTreeMap::new(), open_image, &Meanings::new())
+    // The blocks name services that only the reader's Compose file has.
+    let stack = |_: &Path, _: &[String], _: &[String]| {
+        let role = |name: &str| Role {
+            name: name.to_owned(),
+            nodes: 3,
+            joins_after_ns: 0,
+            after: Vec::new(),
+            program: Program::default().with_image(Image::default()),
+            ready: None,
+            leader: None,
+            stop_signal: None,
+            service: None,
+        };
+        Ok(Stack { roles: ["db", "proxy"].map(role).into(), ..Stack::default() })
+    };
+    let openers = Openers { image: open_image, stack };
+    SystemFile::parse_with(&file, text, &BTreeMap::new(), openers, &Meanings::new())
         .map(drop)
         .map_err(|error| error.to_string())
 }

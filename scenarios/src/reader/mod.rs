@@ -148,6 +148,10 @@ impl<'s> Section<'s> {
         }
     }
 
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &'s str> + use<'s> {
+        self.table.keys().map(|name| name.get_ref().as_ref())
+    }
+
     /// Returns the nested table under `key`. `shown` is its name in errors.
     pub(crate) fn section(&self, key: &str, shown: &str) -> Result<Option<Section<'s>>, LoadError> {
         let Some(found) = self.find(key) else { return Ok(None) };

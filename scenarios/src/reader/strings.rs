@@ -56,6 +56,14 @@ impl<'s> Section<'s> {
         }
     }
 
+    /// Reads one string, or a list of them. A missing key is an empty list.
+    pub(crate) fn text_or_texts(&self, key: &str) -> Result<Vec<String>, LoadError> {
+        if self.has(key) && !self.is_list(key) {
+            return Ok(vec![self.required(key)?]);
+        }
+        Ok(self.texts(key)?.unwrap_or_default())
+    }
+
     /// Reads a table whose values are all strings. `shown` is its name in errors.
     pub(crate) fn string_table(
         &self,
@@ -63,8 +71,8 @@ impl<'s> Section<'s> {
         shown: &str,
     ) -> Result<Vec<(&'s str, Located<&'s str>)>, LoadError> {
         let Some(section) = self.section(key, shown)? else { return Ok(Vec::new()) };
-        let names = section.table.keys().map(|name| name.get_ref().as_ref());
-        names
+        section
+            .keys()
             .filter_map(|name| Some(section.string(name).transpose()?.map(|text| (name, text))))
             .collect()
     }

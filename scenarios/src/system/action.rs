@@ -2,7 +2,8 @@
 
 use crate::kinds::Group;
 
-use super::{Context, Program, Role, limit, role_under, share_machine};
+use super::role::{named_under, share_machine};
+use super::{Context, Program, Role, limit};
 use crate::error::LoadError;
 use crate::reader::Section;
 
@@ -19,14 +20,23 @@ pub struct Action {
     pub role: Option<String>,
     /// Which of those it affects.
     pub target: Group,
-    /// Its command.
-    pub program: Program,
-    /// The command that reverts it.
-    pub undo: Option<Program>,
+    /// Its commands. On a group of services it has some for each.
+    pub commands: Vec<Commands>,
     /// How often a seed may draw it.
     pub at_most: Option<u32>,
     /// The time limit of each command (ns).
     pub limit_ns: Option<u64>,
+}
+
+/// The commands of an action.
+#[derive(Clone, Debug)]
+pub struct Commands {
+    /// The service on whose machine they run, if it is one.
+    pub service: Option<String>,
+    /// The command that takes the step.
+    pub program: Program,
+    /// The command that reverts it.
+    pub undo: Option<Program>,
 }
 
 /// Where the command of an action runs.
@@ -41,6 +51,12 @@ pub enum Place {
 }
 
 impl Action {
+    /// Returns its commands for a node of this service.
+    pub fn commands_on(&self, service: Option<&str>) -> &Commands {
+        let own = self.commands.iter().find(|commands| commands.service.as_deref() == service);
+        own.unwrap_or(&self.commands[0])
+    }
+
     pub(super) fn read(
         table: &Section<'_>,
         machine: &Program,
@@ -51,17 +67,26 @@ impl Action {
         let place = table.word("run", &places)?.unwrap_or(Place::Beside);
         let only_role =
             roles.first().filter(|first| roles.iter().all(|role| role.name == first.name));
-        let role = role_under("role", table, roles)?.or(only_role);
-        let machine = match (place, role) {
-            (Place::Beside, _) => machine,
-            (_, Some(role)) => &role.program,
+        let named = named_under("role", table, roles)?;
+        let named = named.or_else(|| Some((only_role?.name.clone(), roles.iter().collect())));
+        let machines = match (place, &named) {
+            (Place::Beside, _) => vec![(None, machine)],
+            (_, Some((_, roles))) => {
+                roles.iter().map(|it| (it.service_name(), &it.program)).collect()
+            }
             (_, None) => {
                 let complaint = table
                     .complain("run", "the action runs on a node, and the file has several roles");
                 return Err(complaint.remedy("add `role = \"NAME\"`").into());
             }
         };
-        let program = machine.read(table, &KEYS, context)?;
+        let mut commands = Vec::new();
+        for (service, machine) in machines {
+            let program = machine.read(table, &KEYS, context)?;
+            let undo = program.sibling("undo", table, context)?;
+            commands.push(Commands { service: service.map(str::to_owned), program, undo });
+        }
+        let role = named.map(|(name, _)| name);
         if place == Place::Restart
             && let Some(key) = ["undo", "within"].into_iter().find(|key| table.has(key))
         {
@@ -75,15 +100,20 @@ impl Action {
         let action = Action {
             name: table.required("name")?,
             place,
-            role: role.map(|role| role.name.clone()),
+            role,
             target: table.word("target", &targets)?.unwrap_or(Group::Any),
-            undo: program.sibling("undo", table, context)?,
             at_most: table.number("at_most", 0..=128)?.map(|times| times as u32),
             limit_ns: limit(table, "within")?,
-            program,
+            commands,
         };
         if let (Place::On, Some(role)) = (place, &action.role) {
-            share_machine(roles, role, action.undo.as_ref().unwrap_or(&action.program));
+            for Commands { service, program, undo } in &action.commands {
+                share_machine(
+                    roles,
+                    service.as_ref().unwrap_or(role),
+                    undo.as_ref().unwrap_or(program),
+                );
+            }
         }
         Ok(action)
     }

@@ -88,7 +88,7 @@ impl Clients {
         let program = program(table, &KEYS)?;
         let role = table.string("role")?;
         let initial = roles.iter().filter(|role| role.joins_after_ns == 0);
-        let names: Vec<&str> = initial.map(|role| role.name.as_str()).collect();
+        let names = Role::all_names(initial);
         if let Some(unknown) = role.as_ref().filter(|role| !names.contains(&role.value)) {
             return Err(table.unknown_word("initial role", unknown, &names));
         }

@@ -3,9 +3,13 @@
 mod action;
 mod clients;
 mod file_words;
+mod image;
 mod program;
 mod recognize;
+mod role;
 mod schema;
+mod script;
+mod stack;
 mod text;
 
 use std::cell::RefCell;
@@ -18,14 +22,18 @@ use crate::error::LoadError;
 use crate::reader::{Layers, Section, Source, TOP_LEVEL};
 use crate::scenario::check_top_level;
 use crate::time::SECOND;
-pub use action::{Action, Place};
+pub use action::{Action, Commands, Place};
 pub use clients::{Clients, Generator};
 #[doc(hidden)]
 pub use file_words::{FileWord, Meanings};
+pub use image::{Account, HealthCheck, Image};
 use program::MACHINE_KEYS;
 pub use program::Program;
 #[doc(hidden)]
-pub use program::{Image, overlap_with_memory};
+pub use program::{Container, overlap_with_memory};
+pub use role::{Condition, Leadership, Readiness, Role};
+pub use script::{CommandKind, Schedule, Script};
+pub use stack::{Inputs, OpenStack, Restart, Service, Stack};
 pub use text::fill;
 
 pub use recognize::is_system_file;
@@ -46,7 +54,6 @@ pub const KEYS: [&str; 12] = [
     "recover_within",
     "stop_within",
 ];
-const ROLE_KEYS: [&str; 6] = ["name", "nodes", "joins_after", "after", "ready", "leader"];
 /// What `allow` may list.
 pub const WAIVERS: [&str; 6] = ["errors", "escapes", "exits", "hangs", "panics", "standbys"];
 /// The placeholders that differ between hosts.
@@ -54,7 +61,7 @@ const OF_HOST: [&str; 3] = ["id", "name", "ip"];
 
 /// Returns the keys that a system file has besides those of a scenario.
 pub fn keys() -> Vec<&'static str> {
-    [&KEYS[..], &["holds", "action"]].concat()
+    [&KEYS[..], &["holds", "action", "compose", "profiles", "services", "allow_calls"]].concat()
 }
 
 /// What a system file says besides its scenario.
@@ -72,6 +79,8 @@ pub struct SystemFile {
     pub faults: Option<Vec<String>>,
     /// Some of the [`WAIVERS`].
     pub allowed: Vec<String>,
+    /// The system calls that fail with `ENOSYS` where they are not simulated.
+    pub allowed_calls: Vec<String>,
     /// The names of the assertions that faults can wait for.
     pub probes: Vec<String>,
     /// The profile of the file system, which decides what a power loss keeps.
@@ -90,71 +99,24 @@ pub struct SystemFile {
     pub file_words: Vec<FileWord>,
     /// Its text, those of the files that it extends, and the ids of its images.
     pub sources: Vec<String>,
-}
-
-/// A group of nodes that run the same program.
-#[derive(Clone, Debug)]
-pub struct Role {
-    /// Its name.
-    pub name: String,
-    /// Its number of nodes.
-    pub nodes: u32,
-    /// How long after the start of the traffic they start (ns).
-    pub joins_after_ns: u64,
-    /// The earlier roles that must be ready before they first start.
-    pub after: Vec<String>,
-    /// What they run.
-    pub program: Program,
-    /// How to tell that one serves.
-    pub ready: Option<Readiness>,
-    /// How to tell that one leads.
-    pub leader: Option<Leadership>,
-}
-
-/// How to tell that a node leads. It has either lines or a program.
-#[derive(Clone, Debug)]
-pub struct Leadership {
-    /// The node begins to lead when it prints one of these texts.
-    pub lines: Vec<String>,
-    /// It no longer does when it prints one of these.
-    pub until: Vec<String>,
-    /// It leads while this succeeds on another host.
-    pub program: Option<Program>,
-}
-
-/// A node is ready once all of these hold.
-#[derive(Clone, Debug)]
-pub struct Readiness {
-    /// It listens on this TCP port.
-    pub port: Option<u16>,
-    /// Its current process has printed this text.
-    pub line: Option<String>,
-    /// This succeeds on another host.
-    pub program: Option<Program>,
-    /// Whether that runs on the node itself instead.
-    pub is_on_node: bool,
-}
-
-/// A program that passes by its exit code.
-#[derive(Clone, Debug)]
-pub struct Script {
-    /// `setup`, `traffic`, `final` or `restart`.
-    pub phase: &'static str,
-    /// The role on whose nodes it runs, if it has no host of its own.
-    pub on: Option<String>,
-    /// Its name in messages.
-    pub name: String,
-    /// Its file and line.
-    pub place: String,
-    /// What it runs.
-    pub program: Program,
+    /// What its Compose project was read from.
+    pub inputs: Inputs,
 }
 
 /// Opens the image with a name, relative to a directory. The error is the problem and its remedy.
 pub type OpenImage = fn(&Path, &str) -> Result<Image, (String, String)>;
 
+/// Reads what a system file refers to. Only the command `mettle` has the code for that.
+#[derive(Clone, Copy, Debug)]
+pub struct Openers {
+    /// Opens an image.
+    pub image: OpenImage,
+    /// Opens a Compose project.
+    pub stack: OpenStack,
+}
+
 struct Context {
-    open_image: OpenImage,
+    openers: Openers,
     directory: PathBuf,
     variables: BTreeMap<String, String>,
     unused: RefCell<BTreeSet<String>>,
@@ -168,11 +130,11 @@ impl Context {
         path: &Path,
         layers: &Layers,
         variables: BTreeMap<String, String>,
-        open_image: OpenImage,
+        openers: Openers,
         meanings: &Meanings,
     ) -> Context {
         Context {
-            open_image,
+            openers,
             directory: std::path::absolute(path).unwrap_or_default().with_file_name(""),
             unused: RefCell::new(variables.keys().cloned().collect()),
             variables,
@@ -203,15 +165,23 @@ impl SystemFile {
                 "run the file with that".to_owned(),
             ))
         };
-        SystemFile::parse_with_images(path, text, settings, refuse, &Meanings::new())
+        let stack =
+            |_: &_, _: &_, _: &_| Err("a Compose file needs the command `mettle`".to_owned());
+        SystemFile::parse_with(
+            path,
+            text,
+            settings,
+            Openers { image: refuse, stack },
+            &Meanings::new(),
+        )
     }
 
-    /// Like [`SystemFile::parse`], for a file that may name images.
-    pub fn parse_with_images(
+    /// Like [`SystemFile::parse`], for a file that may name images or a Compose project.
+    pub fn parse_with(
         path: &Path,
         text: &str,
         settings: &BTreeMap<String, String>,
-        open_image: OpenImage,
+        openers: Openers,
         meanings: &Meanings,
     ) -> Result<SystemFile, LoadError> {
         let layers = &Layers::load(
@@ -227,31 +197,31 @@ impl SystemFile {
             &table,
         );
         check_top_level(root, &keys())?;
-        let context = &Context::new(path, layers, variables(root, settings)?, open_image, meanings);
+        let context = &Context::new(path, layers, variables(root, settings)?, openers, meanings);
+        let Stack { mut roles, mut scripts, node_names, stop_ns, inputs } =
+            stack::read(root, context)?;
         let mut machine = Program::usual();
+        machine.container.node_names = node_names;
         if let Some(table) = root.section("machine", "[machine]")? {
             table.only(&MACHINE_KEYS)?;
             machine = machine.with_machine(&table, context)?;
         }
         let program = |table: &Section<'_>, keys: &[&str]| machine.read(table, keys, context);
-        let mut roles = Vec::new();
         for table in root.sections("role")? {
-            roles.push(role(&table, &roles, &program, context)?);
+            roles.push(Role::read(&table, &roles, &program, context)?);
         }
         if roles.is_empty() {
             return Err(root
                 .complain("role", "the file has no `[[role]]`")
-                .remedy("add one, with a `command`")
+                .remedy("add one with a `command`, or name a Compose file with `compose`")
                 .into());
         }
         let clients = root.section("clients", "[clients]")?;
         let clients =
             clients.map(|table| Clients::read(&table, &program, &roles, context)).transpose()?;
-        let scripts = root
-            .sections("script")?
-            .into_iter()
-            .map(|table| script(&table, &machine, &mut roles, context));
-        let scripts = scripts.collect::<Result<_, _>>()?;
+        for table in root.sections("script")? {
+            scripts.extend(script::read(&table, &machine, &mut roles, context)?);
+        }
         let actions = root.sections("action")?.into_iter();
         let actions = actions.map(|table| Action::read(&table, &machine, &mut roles, context));
         let actions: Vec<Action> = actions.collect::<Result<_, _>>()?;
@@ -263,17 +233,19 @@ impl SystemFile {
             roles,
             faults: root.texts("faults")?.or(has_own_faults.then(Vec::new)),
             allowed: allowed(root)?,
+            allowed_calls: root.texts("allow_calls")?.unwrap_or_default(),
             probes: root.texts("probes")?.unwrap_or_default(),
             file_system: root
                 .word("file_system", &["journalled", "posix", "unordered"].map(|it| (it, it)))?
                 .unwrap_or("journalled"),
             date: date(root, context)?,
             recovery_ns: limit(root, "recover_within")?,
-            stop_ns: limit(root, "stop_within")?,
+            stop_ns: limit(root, "stop_within")?.or(stop_ns),
             holds_threads: root.flag("holds")?.unwrap_or(true),
             unused_variables: context.unused.take().into_iter().collect(),
             file_words: context.file_words.take(),
             sources: context.sources.take(),
+            inputs,
         })
     }
 }
@@ -306,153 +278,6 @@ fn variables(
     }
     let defaults = declared.iter().map(|(name, text)| ((*name).to_owned(), text.value.to_owned()));
     Ok(defaults.chain(settings.clone()).collect())
-}
-
-fn role(
-    table: &Section<'_>,
-    earlier: &[Role],
-    program: ReadProgram<'_>,
-    context: &Context,
-) -> Result<Role, LoadError> {
-    let mut program = program(table, &ROLE_KEYS)?;
-    let ready = table.section("ready", "`ready`")?.map(|ready| {
-        let keys = ["port", "line", "command"];
-        ready.only(&[&keys[..], &["on_node"]].concat())?;
-        if !keys.iter().any(|key| ready.has(key)) {
-            return Err(table
-                .complain("ready", "`ready` is empty")
-                .remedy("add `port`, `line` or `command`")
-                .into());
-        }
-        Ok::<_, LoadError>(Readiness {
-            port: ready.number("port", 1..=u16::MAX.into())?.map(|it| it as u16),
-            line: ready
-                .has("line")
-                .then(|| ready.required("line"))
-                .transpose()?
-                .map(|it| context.fill(&it)),
-            program: program.sibling("command", &ready, context)?,
-            is_on_node: ready.flag("on_node")?.unwrap_or(false),
-        })
-    });
-    let ready = ready.transpose()?;
-    let leader =
-        table.section("leader", "`leader`")?.map(|leader| leadership(&leader, &program, context));
-    let leader = leader.transpose()?;
-    if let Some(Readiness { program: Some(test), is_on_node: true, .. }) = &ready {
-        program.add_missing_files(test);
-    }
-    Ok(Role {
-        leader,
-        name: if table.has("name") { table.required("name")? } else { "node".to_owned() },
-        nodes: table.number("nodes", 1..=128)?.unwrap_or(1) as u32,
-        joins_after_ns: table.time("joins_after")?.unwrap_or(0),
-        after: awaited(table, earlier)?,
-        ready,
-        program,
-    })
-}
-
-/// Reads `after`. It names only earlier roles, so there can be no cycle.
-fn awaited(table: &Section<'_>, earlier: &[Role]) -> Result<Vec<String>, LoadError> {
-    let names = table.strings("after")?.unwrap_or_default();
-    let can_be_awaited = |name: &str| {
-        let mut roles = earlier.iter().filter(|role| role.name == name).peekable();
-        roles.peek().is_some() && roles.all(|role| role.ready.is_some() && role.joins_after_ns == 0)
-    };
-    match names.iter().find(|name| !can_be_awaited(name.value)) {
-        Some(name) => Err(table.reject(
-            name,
-            format!("a role cannot wait for `{}`", name.value),
-            "name an earlier role that has `ready`, and no `joins_after`",
-        )),
-        None => Ok(names.iter().map(|name| name.value.to_owned()).collect()),
-    }
-}
-
-fn leadership(
-    table: &Section<'_>,
-    machine: &Program,
-    context: &Context,
-) -> Result<Leadership, LoadError> {
-    table.only(&["line", "until", "command"])?;
-    let lines = |key: &str| {
-        let lines = if table.has(key) && !table.is_list(key) {
-            Some(vec![table.required(key)?])
-        } else {
-            table.texts(key)?
-        };
-        Ok::<Vec<_>, LoadError>(lines.iter().flatten().map(|line| context.fill(line)).collect())
-    };
-    let leadership = Leadership {
-        lines: lines("line")?,
-        until: lines("until")?,
-        program: machine.sibling("command", table, context)?,
-    };
-    let has_empty_line = leadership.lines.iter().chain(&leadership.until).any(String::is_empty);
-    let is_by_lines = !leadership.lines.is_empty();
-    if has_empty_line
-        || is_by_lines == leadership.program.is_some()
-        || !is_by_lines && table.has("until")
-    {
-        let complaint = table.complain("line", "`leader` needs either a `line` or a `command`");
-        return Err(complaint
-            .remedy("write one of them; a line may have `until`, and neither may be empty")
-            .into());
-    }
-    Ok(leadership)
-}
-
-/// Returns the first role with the name under `key`, if the table has that key.
-fn role_under<'r>(
-    key: &str,
-    table: &Section<'_>,
-    roles: &'r [Role],
-) -> Result<Option<&'r Role>, LoadError> {
-    let Some(word) = table.string(key)? else { return Ok(None) };
-    let names: Vec<&str> = roles.iter().map(|role| role.name.as_str()).collect();
-    let role = roles.iter().find(|role| role.name == word.value);
-    role.map(Some).ok_or_else(|| table.unknown_word("role", &word, &names))
-}
-
-/// Gives the nodes of a role the mounts and files of a program that runs beside their own.
-fn share_machine(roles: &mut [Role], name: &str, program: &Program) {
-    for role in roles.iter_mut().filter(|role| role.name == name) {
-        role.program.add_missing_files(program);
-    }
-}
-
-fn script(
-    table: &Section<'_>,
-    machine: &Program,
-    roles: &mut [Role],
-    context: &Context,
-) -> Result<Script, LoadError> {
-    let on = role_under("on", table, roles)?;
-    let program =
-        on.map_or(machine, |role| &role.program).read(table, &["phase", "name", "on"], context)?;
-    let on = on.map(|role| role.name.clone());
-    let phases = ["setup", "traffic", "final", "restart"].map(|phase| (phase, phase));
-    let phase = table.word("phase", &phases)?.ok_or_else(|| {
-        table
-            .complain("phase", "`phase` is missing in [[script]]")
-            .remedy("add \"setup\", \"traffic\", \"final\" or \"restart\"")
-    })?;
-    match (&on, phase) {
-        (None, "restart") => {
-            let complaint = table.complain("phase", "the phase \"restart\" runs on a node's disk");
-            return Err(complaint.remedy("add `on = \"ROLE\"`").into());
-        }
-        (None, _) | (_, "restart") => {}
-        (Some(role), _) => share_machine(roles, role, &program),
-    }
-    Ok(Script {
-        phase,
-        on,
-        name: if table.has("name") { table.required("name")? } else { program.command[0].clone() },
-        place: place(table, "command"),
-        program,
-    })
 }
 
 /// Returns the file and the line of a key, or of its table if that lacks it.

@@ -1,9 +1,9 @@
 //! A program of a system file, with all that it finds on its machine.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use super::Context;
+use super::{Context, Image};
 use crate::error::LoadError;
 use crate::reader::{Located, Section};
 
@@ -13,6 +13,8 @@ pub(super) const MACHINE_KEYS: [&str; 7] =
 /// The real directories of installed programs, which every machine has.
 const INSTALLED: [&str; 5] = ["/usr", "/bin", "/sbin", "/lib", "/lib64"];
 const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+/// The directory that every node of a `[[role]]` has on its disk.
+const DATA: &str = "/data";
 /// The directories that the kernel serves from memory.
 const IN_MEMORY: [&str; 6] = ["/dev", "/proc", "/run", "/sys", "/tmp", "/var/tmp"];
 
@@ -35,33 +37,39 @@ pub struct Program {
     pub files: BTreeMap<String, String>,
     /// The real path of each mount, by its simulated path.
     pub mounts: BTreeMap<String, PathBuf>,
-    /// The id of the user and the group.
+    /// Those of its texts that come from an image or a Compose file, and so have no placeholders.
+    pub verbatim: BTreeSet<String>,
+    /// The id of the user.
     pub user: u32,
+    /// The id of the group, if it is not the user's own.
+    pub group: Option<u32>,
     /// The image that is its root.
     pub image: Option<Image>,
-    /// The directories on the disk, besides `/data`.
+    /// The directories that are copied to the disk at the first start.
     pub disk: Vec<String>,
     /// The first working directory, if it is not the usual one.
     pub directory: Option<String>,
+    /// What a Compose file adds.
+    pub container: Container,
 }
 
-/// An unpacked container image, and its configuration.
+/// What a Compose file says about a host, besides its program.
 #[derive(Clone, Debug, Default)]
-pub struct Image {
-    /// The real directory with its files.
-    pub root: PathBuf,
-    /// `ENTRYPOINT`.
-    pub entry_point: Vec<String>,
-    /// `CMD`.
-    pub arguments: Vec<String>,
-    /// `ENV`.
-    pub env: BTreeMap<String, String>,
-    /// `USER`, as a number.
-    pub user: u32,
-    /// `WORKDIR`.
-    pub directory: Option<String>,
-    /// `VOLUME`.
-    pub volumes: Vec<String>,
+pub struct Container {
+    /// The node's own name.
+    pub host_name: Option<String>,
+    /// The names by which it reaches nodes, by their numbers and with spaces between them.
+    pub node_names: BTreeMap<u32, String>,
+    /// The further lines of its `/etc/hosts`.
+    pub extra_hosts: String,
+    /// The directories that are in memory, and empty at each start.
+    pub in_memory: Vec<String>,
+    /// The directories on the disk that begin without the image's files.
+    pub empty: Vec<String>,
+    /// The volumes that jobs fill: the number of the job's node, its path there, and the path here.
+    pub prepared: Vec<(u32, String, String)>,
+    /// Whether its program has an `init` as its parent.
+    pub has_init: bool,
 }
 
 impl Program {
@@ -119,29 +127,34 @@ impl Program {
     }
 
     /// Replaces the real machine's programs, and the defaults that go with them.
-    fn with_image(mut self, image: Image) -> Program {
+    #[must_use]
+    pub fn with_image(mut self, image: Image) -> Program {
         let replaced = self.image.take().unwrap_or_default();
         let usual = Program::usual();
         self.mounts.retain(|path, real| usual.mounts.get(path) != Some(real));
         self.env
             .retain(|name, value| usual.env.get(name).or(replaced.env.get(name)) != Some(value));
-        self.env = usual.env.into_iter().chain(image.env.clone()).chain(self.env).collect();
+        let path = [("PATH".to_owned(), PATH.to_owned())];
+        self.env = path.into_iter().chain(image.env.clone()).chain(self.env).collect();
+        let own = image.env.values().chain(&image.entry_point).chain(&image.arguments);
+        self.verbatim.extend(own.cloned());
         self.disk.retain(|path| !replaced.volumes.contains(path));
         self.disk.extend(image.volumes.iter().cloned());
         self.directory = Some(image.directory.clone().unwrap_or_else(|| "/".to_owned()));
-        Program { user: image.user, image: Some(image), ..self }
+        Program { user: image.user, group: image.group, image: Some(image), ..self }
     }
 
     /// Reads the keys that describe the root.
     fn with_root(mut self, table: &Section<'_>, context: &Context) -> Result<Program, LoadError> {
         if let Some(given) = table.string("image")? {
             let name = context.fill(given.value);
-            let image = (context.open_image)(&context.directory, &name);
+            let image = (context.openers.image)(&context.directory, &name);
             let image =
                 image.map_err(|(problem, remedy)| table.reject(&given, problem, &remedy))?;
             let id = image.root.file_name().unwrap_or_default().to_string_lossy().into_owned();
             context.sources.borrow_mut().push(id);
             self = self.with_image(image);
+            self.disk.push(DATA.to_owned());
         }
         for given in table.strings("disk")?.unwrap_or_default() {
             let path = simulated(table, &context.fill(given.value), &given)?;
@@ -197,8 +210,9 @@ impl Program {
             }
             self.mounts.insert(simulated(table, path, &given)?, real);
         }
-        self.user =
-            table.number("user", 0..=u64::from(u32::MAX - 1))?.map_or(self.user, |it| it as u32);
+        if let Some(user) = table.number("user", 0..=u64::from(u32::MAX - 1))? {
+            (self.user, self.group) = (user as u32, None);
+        }
         Ok(self)
     }
 

@@ -12,11 +12,16 @@ pub fn is_system_file(path: &Path) -> bool {
     let has_own_table = |line: &str| {
         let name = line.trim().strip_prefix('[').map(|it| it.trim_start_matches(['[', ' ']));
         name.is_some_and(|name| {
-            ["role", "clients", "script", "machine"].iter().any(|it| name.starts_with(it))
+            ["role", "clients", "script", "machine", "services"]
+                .iter()
+                .any(|it| name.starts_with(it))
         })
     };
     let layers = Layers::load(&path.display().to_string(), &text, &crate::file::read_text).ok();
-    let has_role =
-        layers.is_some_and(|layers| layers.merged().is_ok_and(|table| table.contains_key("role")));
+    let has_role = layers.is_some_and(|layers| {
+        layers
+            .merged()
+            .is_ok_and(|table| table.contains_key("role") || table.contains_key("compose"))
+    });
     has_role || text.lines().any(has_own_table)
 }

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value, json};
 
 use super::program::MACHINE_KEYS;
-use super::{ROLE_KEYS, WAIVERS, action, clients};
+use super::{WAIVERS, action, clients, role, script, stack};
 
 /// Most values may be a placeholder such as `"{nodes}"`, so only the names and the lists of words are constrained.
 fn table(keys: &[&str]) -> Value {
@@ -24,10 +24,16 @@ pub fn schema() -> String {
     for key in super::keys() {
         properties[key] = json!({});
     }
-    properties["role"] = list(table(&ROLE_KEYS));
+    properties["role"] = list(table(&role::KEYS));
     properties["clients"] = clients;
     properties["action"] = list(table(&action::KEYS));
-    properties["script"] = list(table(&["phase", "name", "on"]));
+    properties["script"] = list(table(&script::KEYS));
+    let of_service: Map<String, Value> =
+        stack::KEYS.map(|key| (key.to_owned(), json!({}))).into_iter().collect();
+    let service =
+        json!({ "type": "object", "properties": of_service, "additionalProperties": false });
+    properties["services"] = json!({ "type": "object", "additionalProperties": service });
+    properties["allow_calls"] = texts.clone();
     properties["machine"] = table(&[]);
     properties["allow"] = list(json!({ "enum": WAIVERS }));
     properties["file_system"] = json!({ "enum": ["journalled", "posix", "unordered"] });
@@ -35,7 +41,8 @@ pub fn schema() -> String {
     // A fault may name the file's own roles, actions and probes, and the roles give the cluster its size.
     properties["fault"] = list(json!({ "type": "object", "required": ["kind"] }));
     properties["cluster"]["required"] = json!([]);
-    schema["anyOf"] = json!([{ "required": ["role"] }, { "required": ["extends"] }]);
+    schema["anyOf"] =
+        json!([{ "required": ["role"] }, { "required": ["compose"] }, { "required": ["extends"] }]);
     schema["title"] = "Mettle system file".into();
     crate::scenario::printed(&schema)
 }

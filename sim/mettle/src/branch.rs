@@ -50,7 +50,7 @@ pub(crate) fn streams(plan: &Plan) -> Streams {
 pub(crate) fn has_boot(plan: &Plan, system: &System) -> bool {
     plan.boot.is_some()
         || system.scripts_of(Phase::Setup).next().is_some()
-        || system.roles().iter().any(|role| role.ready.is_some())
+        || system.roles().iter().any(|role| role.ready.is_some() || role.service.is_some())
 }
 
 /// Returns all that the boot may know of a plan.

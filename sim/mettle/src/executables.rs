@@ -54,11 +54,12 @@ pub(crate) fn has_hash(path: &Path, hash: &str) -> bool {
 }
 
 impl Executables {
-    /// Returns those of the run that has just ended, if it had any.
-    pub(crate) fn of_run() -> Result<Option<Executables>, String> {
+    /// Returns those of the run that has just ended, if it had any. The hash of a secret could be used to guess it.
+    pub(crate) fn of_run(secrets: &[PathBuf]) -> Result<Option<Executables>, String> {
         let used = mettle_libc::executables()
             .map_err(|error| format!("cannot hash the executables: {error}"))?;
-        Ok(used.map(|used| {
+        Ok(used.map(|mut used| {
+            used.hashes.retain(|path, _| !secrets.contains(path));
             let text = |path: PathBuf| path.display().to_string();
             let listings = used.listings.into_iter().map(|(at, names)| (text(at), names.join("/")));
             Executables {

@@ -1,6 +1,6 @@
 //! `origin.json`: what a run was made from, besides its plan and its executables. It tells why a replay differs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -10,6 +10,8 @@ use mettle_scenarios::file::read_text;
 use mettle_scenarios::system::keys;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
+
+use crate::system::System;
 
 pub(crate) const FILE: &str = "origin.json";
 
@@ -22,6 +24,9 @@ pub(crate) struct Origin {
     program: String,
     /// The hash of each key of the system file that describes the system. Comments and layout do not count.
     system_file: BTreeMap<String, String>,
+    /// The fingerprint of each file and variable of its Compose project.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    compose: BTreeMap<String, Option<u16>>,
 }
 
 pub(crate) fn hash(bytes: &[u8]) -> String {
@@ -46,12 +51,20 @@ impl Origin {
         serde_json::from_str(&read_text(&report.join(FILE)).ok()?).ok()
     }
 
-    pub(crate) fn of(program: &Program, is_system_file: bool) -> io::Result<Origin> {
+    pub(crate) fn of(program: &Program, system: &System) -> io::Result<Origin> {
         let mut head = Vec::new();
         File::open(&program.path)?.take(HEAD_BYTES).read_to_end(&mut head)?;
-        let system_file =
-            is_system_file.then(|| hashes_of_keys(program.test.as_ref())).transpose()?;
-        Ok(Origin { program: hash(&head), system_file: system_file.unwrap_or_default() })
+        let system_file = system
+            .rules
+            .settings
+            .is_some()
+            .then(|| hashes_of_keys(program.test.as_ref()))
+            .transpose()?;
+        Ok(Origin {
+            program: hash(&head),
+            system_file: system_file.unwrap_or_default(),
+            compose: system.inputs.fingerprints.clone(),
+        })
     }
 
     /// Lists what has changed since a report was written. Returns `None` if the report does not say.
@@ -63,6 +76,17 @@ impl Origin {
             .filter(is_changed)
             .map(|key| format!("`{key}` has changed in the system file"))
             .collect();
+        for input in old.compose.keys().chain(self.compose.keys()).collect::<BTreeSet<_>>() {
+            let [then, now] =
+                [&old, self].map(|origin| origin.compose.get(input).copied().flatten());
+            let change = match (then, now) {
+                _ if then == now => continue,
+                (_, None) => "is missing",
+                (None, _) => "is new",
+                _ => "has changed",
+            };
+            changes.push(format!("{input} {change}"));
+        }
         changes.extend((old.program != self.program).then(|| format!("{tool} is another build")));
         Some(changes)
     }

@@ -6,6 +6,7 @@ use mettle_sweep::RunReach;
 use mettle_sweep::command::verify::FailureRate;
 use mettle_world::member::Member;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -33,7 +34,7 @@ use crate::jepsen::Entries;
 use crate::job::{Job, Judged, Output, read_part};
 use crate::known;
 use crate::origin::{self, Origin};
-use crate::rules::{NO_ESCAPE, NO_EXIT, NO_PANIC};
+use crate::rules::{NO_EXIT, NO_PANIC};
 use crate::run::{self, Ended, State};
 use crate::system::System;
 
@@ -102,8 +103,11 @@ fn conclude(
     let log = &ended.state.timeline.log;
     let excerpt = quotes(&ended.state, &verdict, &rows, &output.usual_lines, stacks);
     let shapes = if output.has_shapes { Shapes::of(log) } else { Shapes::default() };
-    let executables =
-        if wants_stacks || output.has_executables { Executables::of_run()? } else { None };
+    let executables = if wants_stacks || output.has_executables {
+        Executables::of_run(&system.inputs.secret_files)?
+    } else {
+        None
+    };
     verdict.notes.extend(executables.as_ref().filter(|_| wants_stacks).and_then(Executables::note));
     let mut holds = Vec::new();
     if holds::are_drawn(&job.plan) && !verdict.findings.is_empty() {
@@ -270,18 +274,21 @@ fn begin(directory: &Path, plan: &Plan) -> std::io::Result<()> {
 
 /// Lists the escapes of a run's programs, unless the test allows them.
 fn escapes(state: &State, job: &Job) -> Option<String> {
+    let escapes: Vec<_> = state.escapes.iter().filter(|it| !it.is_allowed).collect();
     let lines: Vec<String> =
-        state.escapes.iter().map(|(host, reason)| format!("{host}: {reason}")).collect();
-    let otherwise = if state
-        .escapes
-        .iter()
-        .any(|(_, reason)| mettle_kernel::unsupported::may_be_awaited(reason))
-    {
-        String::new()
-    } else {
-        format!("; {} lets such calls fail with ENOSYS instead", job.rules.allowing("escapes"))
-    };
-    (!lines.is_empty() && !job.rules.waived.contains(NO_ESCAPE))
+        escapes.iter().map(|it| format!("{}: {}", it.host, it.reason)).collect();
+    let calls: BTreeSet<&str> = escapes.iter().map(|it| it.call).collect();
+    let otherwise =
+        if escapes.iter().any(|it| mettle_kernel::unsupported::may_be_awaited(&it.reason)) {
+            String::new()
+        } else {
+            let waiver = job.rules.spelled(
+                format!("`allow_calls = {:?}`", Vec::from_iter(calls)),
+                job.rules.allowing("escapes"),
+            );
+            format!("; {waiver} lets such calls fail with ENOSYS instead")
+        };
+    (!lines.is_empty())
         .then(|| format!("{}\n  remedy   turn those features off{otherwise}", lines.join("\n  ")))
 }
 
@@ -431,7 +438,7 @@ impl Report<'_> {
             // The directory may have the report of an earlier form of the test.
             None => drop(std::fs::remove_file(directory.join(executables::FILE))),
         }
-        let origin = Origin::of(program, rules.settings.is_some())?;
+        let origin = Origin::of(program, self.system)?;
         write(origin::FILE, &(serde_json::to_string_pretty(&origin)? + "\n"))?;
         mettle_output::write(
             &directory.join("verdict.json"),

@@ -4,7 +4,7 @@ use std::mem::ManuallyDrop;
 use std::sync::Arc;
 use std::time::Duration;
 
-use mettle_scenarios::system::Readiness;
+use mettle_scenarios::system::{Condition, Readiness, Service};
 
 use crate::{Command, Error, Node};
 
@@ -21,9 +21,13 @@ pub struct Role {
     pub(crate) main_type: &'static str,
     pub(crate) main: Main,
     pub(crate) ready: Option<Arc<Readiness>>,
-    /// The roles that must be ready before its nodes first start.
-    pub(crate) after: Vec<String>,
+    /// The roles or services that its nodes wait for, before they first start.
+    pub(crate) after: Vec<(String, Condition)>,
     pub(crate) leader: Option<LeaderTest>,
+    /// The signal that asks a node to stop, if it is not SIGTERM.
+    pub(crate) stop_signal: Option<i32>,
+    /// The service of a Compose file that it stands for.
+    pub(crate) service: Option<Service>,
 }
 
 /// Builds the command for a node. It runs outside the simulation.
@@ -80,6 +84,8 @@ impl Role {
             ready: None,
             after: Vec::new(),
             leader: None,
+            stop_signal: None,
+            service: None,
         }
     }
 
@@ -98,6 +104,8 @@ impl Role {
             ready: None,
             after: Vec::new(),
             leader: None,
+            stop_signal: None,
+            service: None,
         }
     }
 
@@ -123,6 +131,11 @@ impl Role {
             Main::Function(main) => main(node),
             Main::Command(_) => unreachable!("a command runs none of the test's code"),
         }
+    }
+
+    /// Returns the name of its service, or else its own.
+    pub(crate) fn label(&self) -> &str {
+        self.service.as_ref().map_or(self.name, |service| &service.name)
     }
 
     pub(crate) fn joins_later(&self) -> bool {

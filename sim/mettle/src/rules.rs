@@ -88,6 +88,10 @@ impl Rules {
         self.spelled(format!("`allow = [\"{what}\"]`"), format!("`.allow_{what}()`"))
     }
 
+    pub(crate) fn allows_escape(&self, call: &str) -> bool {
+        self.waived.contains(NO_ESCAPE) || self.waived.contains(&escape_of(call))
+    }
+
     /// Returns the name of a setting, as the test's author writes it.
     pub(crate) fn setting(&self, name: &str) -> String {
         self.spelled(format!("`{name}`"), format!("`.{name}()`"))
@@ -131,6 +135,11 @@ impl Default for Rules {
             settings: None,
         }
     }
+}
+
+/// Returns the waiver for the escapes of one system call.
+pub(crate) fn escape_of(call: &str) -> String {
+    format!("{NO_ESCAPE} {call}")
 }
 
 /// The anomalies that say more than their check does.

@@ -219,6 +219,7 @@ fn names(system: &System) -> Names {
     let mut names = Names::default();
     for member in system.members_of(None) {
         names.add_node(system.role_name(member), member.into());
+        names.add_node(system.label(member), member.into());
     }
     for action in &system.actions {
         names.add_action(action.name, action.target);

@@ -7,7 +7,7 @@ use std::mem::ManuallyDrop;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Weak};
 
-use mettle_scenarios::system::Program;
+use mettle_scenarios::system::{CommandKind, Program};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -36,6 +36,17 @@ pub(crate) struct Script {
     /// Its file and line.
     pub(crate) site: String,
     pub(crate) main: Main,
+    pub(crate) kind: Kind,
+}
+
+/// The rules by which a script runs, besides its phase.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Plain,
+    /// An existing test suite, which is a script of each phase. A fault excuses its failure.
+    Suite,
+    /// One of Antithesis's test commands, and its test template.
+    TestCommand(CommandKind, String),
 }
 
 #[derive(Clone)]
@@ -80,6 +91,17 @@ impl Script {
 impl fmt::Display for Script {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.phase {
+            _ if matches!(self.kind, Kind::TestCommand(..)) => {
+                write!(f, "the test command {:?}", self.name)
+            }
+            phase if self.kind == Kind::Suite => {
+                let time = match phase {
+                    Phase::Setup => " before the faults",
+                    Phase::Final => " after the faults",
+                    _ => "",
+                };
+                write!(f, "the suite {:?}{time}", self.name)
+            }
             Phase::Setup => f.write_str("the setup"),
             Phase::Traffic | Phase::Restart => write!(f, "the script {:?}", self.name),
             Phase::Final => f.write_str("the final check"),

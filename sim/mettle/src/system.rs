@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use mettle_scenarios::names::RoleTarget;
-use mettle_scenarios::system::Clients;
+use mettle_scenarios::system::{Clients, Inputs};
 use mettle_world::member::Member;
 use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
@@ -44,6 +44,8 @@ pub(crate) struct System {
     /// Whether the test has called `Sim::isolated`.
     pub(crate) demands_isolation: bool,
     pub(crate) rules: Rules,
+    /// What its Compose project was read from.
+    pub(crate) inputs: Inputs,
 }
 
 impl System {
@@ -64,6 +66,7 @@ impl System {
             probes,
             demands_isolation: false,
             rules,
+            inputs: Inputs::default(),
         }
     }
 
@@ -88,10 +91,11 @@ impl System {
             .or(self.roles().last())
     }
 
-    /// Returns the name under which verdicts show a node: that of its role, with a number if the role has several nodes.
+    /// Returns the name under which verdicts show a node: that of its service or role, with a number if that has
+    /// several nodes.
     pub(crate) fn node_name(&self, member: Member) -> String {
-        let role = self.role_name(member);
-        let peers = self.members_of(Some(role));
+        let role = self.label(member);
+        let peers = self.labelled(role);
         let number = 1 + peers.iter().take_while(|peer| **peer != member).count();
         // The name of a role must not be taken for that of another node.
         let is_like_default =
@@ -109,9 +113,24 @@ impl System {
         self.role_of(member).map_or(role::DEFAULT, |role| role.name)
     }
 
-    /// Returns the nodes of a role, or all.
+    /// Returns the name of a node's service, or else that of its role.
+    pub(crate) fn label(&self, member: Member) -> &str {
+        self.role_of(member).map_or(role::DEFAULT, Role::label)
+    }
+
+    /// Returns the nodes with a [label](System::label).
+    pub(crate) fn labelled(&self, label: &str) -> Vec<Member> {
+        Member::all(self.nodes()).filter(|member| self.label(*member) == label).collect()
+    }
+
+    /// Returns whether a node's role or its service has this name.
+    pub(crate) fn is_called(&self, member: Member, name: &str) -> bool {
+        name == self.role_name(member) || name == self.label(member)
+    }
+
+    /// Returns the nodes of a role or a service, or all.
     pub(crate) fn members_of(&self, role: Option<&str>) -> Vec<Member> {
-        let has_role = |member: &Member| role.is_none_or(|role| role == self.role_name(*member));
+        let has_role = |member: &Member| role.is_none_or(|role| self.is_called(*member, role));
         Member::all(self.nodes()).filter(has_role).collect()
     }
 

@@ -33,6 +33,9 @@ pub(crate) const CAUGHT_PANICS: &str = "caught panics";
 pub(crate) const BUGGIFIED: &str = "buggified";
 /// The calls that no fault would have excused. It is present if a sweep needs some.
 pub(crate) const STEADY_CALLS: &str = "steady calls";
+/// The runs of a suite that passed before or after the faults, that passed during them, and whose failure one excused.
+pub(crate) const SUITE_RUNS: [&str; 3] =
+    ["suite passed without faults", "suite passed", "suite excused"];
 /// Precedes something that the test asks for, for the number of times that it worked.
 pub(crate) const REQUESTED: &str = "worked: ";
 /// Precedes a key that a node has published.
@@ -209,7 +212,7 @@ fn notes(plan: &Plan, system: &System, Ended { state, totals, .. }: &Ended) -> V
     };
     let others = state.not_checked.iter().copied().chain(traffic).map(str::to_owned);
     let others = others.chain(
-        state.escapes.iter().map(|(_, reason)| format!("a call that failed with ENOSYS: {reason}")),
+        state.escapes.iter().map(|it| format!("a call that failed with ENOSYS: {}", it.reason)),
     );
     let others = others.chain(state.failed_sidecars.iter().map(|name| {
         format!("a node's process `{name}`, which exited with an error: only the first process must stay up")

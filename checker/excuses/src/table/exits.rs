@@ -87,6 +87,11 @@ excuses! {
     EXIT_STOP_TIMEOUT: "exit_stop_timeout", Own, During, ["timed out", "timeout", "deadline"],
     test "sim/mettle/tests/api/stops.rs" a_fault_explains_only_a_stop_that_times_out;
 
+    /// A service of a Compose file exits during its startup, and its restart policy would start it again. Or it exits
+    /// with 0, and its policy is `no` or `on-failure`. It must still stay up in the end.
+    EXIT_RESTART_POLICY: "exit_restart_policy", Own, During, ["no_exit"],
+    test "sim/mettle/cli/tests/traced/compose.rs" a_restart_policy_expects_only_an_early_exit;
+
     /// A `buggify!` in this process has returned true, within the time of `.recover_within()` unless it is an engine.
     EXIT_BUGGIFY: "exit_buggify", Own, During, ["no_exit"],
     test "sim/mettle/tests/api/macros.rs" buggify_explains_only_an_exit_of_its_own_process;

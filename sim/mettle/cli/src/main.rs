@@ -8,6 +8,7 @@ mod route;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use mettle_scenarios::system::Openers;
 use route::Route;
 
 fn main() -> ExitCode {
@@ -20,7 +21,7 @@ fn main() -> ExitCode {
     let problem = match route {
         Route::Here => {
             let extras = mettle::CommandExtras {
-                open_image: mettle_images::open,
+                openers: Openers { image: mettle_images::open, stack: mettle_compose::open },
                 init: |compose, model, language| {
                     mettle_init::init(&mettle_init::Request { compose, model, language })
                 },

@@ -1,6 +1,6 @@
-//! Applies one layer to a tree. Owners, devices and set-user-id bits are left out, so that needs no privilege.
+//! Applies one layer to a tree. That needs no privilege: devices are left out, and owners and modes are listed apart.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};
 use std::io::{self, BufRead as _, BufReader, Read};
 use std::os::unix::ffi::OsStrExt as _;
@@ -13,10 +13,13 @@ use tar::{Entry, EntryType};
 
 use crate::manifest::hex;
 use crate::tree::{Tree, normalize};
+use crate::zstd::Frames;
 
 /// The limits of all layers of an image together, uncompressed.
 const BYTES_MAX: u64 = 16 << 30;
 const ENTRIES_MAX: u64 = 1_000_000;
+/// The most names in a path.
+const DEPTH_MAX: usize = 128;
 /// The most bytes between the contents of two files. Long names and attributes are read into memory.
 const HEADER_BYTES_MAX: u64 = 16 << 20;
 
@@ -24,6 +27,9 @@ const HEADER_BYTES_MAX: u64 = 16 << 20;
 /// beside it.
 const WHITEOUT: &[u8] = b".wh.";
 const OPAQUE: &[u8] = b".wh..opq";
+
+/// The mode, the user and the group of each file that is not root's or has another real mode, by its path in the image.
+pub(crate) type Access = BTreeMap<String, [u32; 3]>;
 
 /// What the layers so far have used.
 #[derive(Default)]
@@ -69,9 +75,7 @@ fn decompress<'a>(input: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
     let mut input = BufReader::new(input);
     Ok(match input.fill_buf()? {
         [0x1f, 0x8b, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(input)),
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => {
-            Box::new(ruzstd::decoding::StreamingDecoder::new(input).map_err(io::Error::other)?)
-        }
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(Frames::new(input)),
         _ => Box::new(input),
     })
 }
@@ -82,6 +86,7 @@ pub(crate) fn apply(
     digest: &str,
     tree: &Tree,
     budget: &mut Budget,
+    access: &mut Access,
 ) -> io::Result<()> {
     let allowance = &std::cell::Cell::new(HEADER_BYTES_MAX);
     let mut archive =
@@ -92,7 +97,10 @@ pub(crate) fn apply(
         budget.spend(entry.size())?;
         allowance.set(entry.size() + HEADER_BYTES_MAX);
         let path = normalize(&entry.path()?);
-        add(&mut entry, &path, tree, &mut own)
+        if path.iter().nth(DEPTH_MAX).is_some() {
+            return Err(io::Error::other(format!("a path exceeds the limit of {DEPTH_MAX} names")));
+        }
+        add(&mut entry, &path, tree, &mut own, access)
             .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
     }
     let mut rest = archive.into_inner();
@@ -133,6 +141,7 @@ fn add(
     path: &Path,
     tree: &Tree,
     own: &mut BTreeSet<PathBuf>,
+    access: &mut Access,
 ) -> io::Result<()> {
     let Some((parent, name)) = path.parent().zip(path.file_name()) else { return Ok(()) };
     let directory = tree.real(parent)?;
@@ -149,14 +158,22 @@ fn add(
     let real = directory.join(name);
     own.extend(real.ancestors().map(Path::to_owned));
     let kind = entry.header().entry_type();
-    let mode = entry.header().mode().unwrap_or(0o644) & 0o777;
+    let header = entry.header();
+    let mode = header.mode().unwrap_or(0o644) & 0o7777;
+    let real_mode = mode & 0o777 | if kind.is_dir() { 0o700 } else { 0o600 };
+    let [user, group] = [header.uid(), header.gid()].map(|id| id.unwrap_or(0) as u32);
+    if [mode, user, group] == [real_mode, 0, 0] {
+        access.remove(&tree.simulated_of(&real));
+    } else {
+        access.insert(tree.simulated_of(&real), [mode, user, group]);
+    }
     if !kind.is_dir() || !fs::symlink_metadata(&real).is_ok_and(|metadata| metadata.is_dir()) {
         remove(&real)?;
     }
     match (kind, entry.link_name()?) {
         (EntryType::Directory, _) => {
             fs::create_dir_all(&real)?;
-            fs::set_permissions(&real, Permissions::from_mode(mode | 0o700))
+            fs::set_permissions(&real, Permissions::from_mode(real_mode))
         }
         (EntryType::Symlink, Some(target)) => symlink(target, &real),
         (EntryType::Link, Some(target)) => fs::hard_link(tree.real_entry(&target)?, &real),
@@ -166,7 +183,7 @@ fn add(
             // The caches of Python and Java are valid only for this time.
             let seconds = entry.header().mtime().unwrap_or(0).min(u32::MAX.into());
             file.set_modified(UNIX_EPOCH + Duration::from_secs(seconds))?;
-            file.set_permissions(Permissions::from_mode(mode | 0o600))
+            file.set_permissions(Permissions::from_mode(real_mode))
         }
         _ => Ok(()),
     }

@@ -23,6 +23,17 @@ pub(crate) struct Settings {
     pub(crate) user: Option<String>,
     pub(crate) working_dir: Option<String>,
     pub(crate) volumes: Option<serde_json::Map<String, serde_json::Value>>,
+    pub(crate) stop_signal: Option<String>,
+    pub(crate) healthcheck: Option<Health>,
+}
+
+/// The times are in nanoseconds.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct Health {
+    pub(crate) test: Option<Vec<String>>,
+    pub(crate) interval: Option<u64>,
+    pub(crate) timeout: Option<u64>,
 }
 
 #[derive(Deserialize)]

@@ -85,6 +85,7 @@ fn names(directory: &Path) -> Vec<String> {
 fn later_layers_replace_remove_and_link_files() {
     let lower = archive(&[
         ("etc/passwd", FILE, b"root:x:0:0\ndb:x:999:999\n"),
+        ("etc/group", FILE, b"db:x:70:\n"),
         ("usr/lib/gone", FILE, b""),
         ("usr/lib/kept", FILE, b"old"),
         ("lib", EntryType::Symlink, b"/usr/lib"),
@@ -97,14 +98,15 @@ fn later_layers_replace_remove_and_link_files() {
         ("cache/deep/new", FILE, b""),
         ("cache/.wh..wh..opq", FILE, b""),
     ]);
-    let settings = json!({"User": "db:db", "Env": ["A=b=c"], "Cmd": null, "Volumes": {"/lib/data/": {}, "/tmp": {}}});
+    let settings = json!({"User": "db:db", "Env": ["A=b=c"], "Cmd": null, "Volumes": {"/lib/data/": {}, "/tmp": {}, "/dev/shm": {}}});
     let scratch = Scratch::new();
     let image = scratch.open(&[lower, upper], &settings).unwrap();
     assert_eq!(names(&image.root.join("usr/lib")), ["kept", "twin"]);
     assert_eq!(fs::read(image.root.join("usr/lib/twin")).unwrap(), b"new");
     assert_eq!(names(&image.root.join("cache/deep")), ["new"]);
-    assert_eq!((image.user, &*image.env["A"]), (999, "b=c"));
-    assert_eq!(image.volumes, ["/usr/lib/data"]);
+    assert_eq!((image.user, image.group, &*image.env["A"]), (999, Some(70), "b=c"));
+    assert_eq!(image.access["/usr/lib/kept"], [0o4555, 0, 0]);
+    assert_eq!(image.volumes, ["/usr/lib/data", "/tmp"]);
 }
 
 #[test]
@@ -178,5 +180,18 @@ fn a_bad_image_is_named_and_leaves_nothing_in_the_cache() {
     fs::write(scratch.0.path().join("text"), "no archive".repeat(100)).unwrap();
     assert!(error(&scratch.0.path().join("text")).contains("uncompressed tar archive"));
     let (_, remedy) = open(scratch.0.path(), "bitnami/redis:7").unwrap_err();
-    assert!(remedy.contains("docker save -o redis-7.tar bitnami/redis:7"), "{remedy}");
+    assert!(remedy.contains("docker save -o bitnami+redis-7.tar bitnami/redis:7"), "{remedy}");
+}
+
+#[test]
+fn a_zstd_layer_may_have_several_frames() {
+    use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+    let layer = archive(&[("program", FILE, b"code")]);
+    let frame = |bytes: &[u8]| compress_to_vec(bytes, CompressionLevel::Uncompressed);
+    let skippable = vec![0x50, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 7, 7];
+    let stored = [frame(&layer[..512]), skippable, frame(&layer[512..])].concat();
+    let scratch = Scratch::new();
+    let saved = scratch.save(&[stored], &Scratch::configuration(&[layer], &json!({})));
+    let image = open_in(&saved, &scratch.0.path().join("cache")).unwrap();
+    assert_eq!(fs::read(image.root.join("program")).unwrap(), b"code");
 }

@@ -8,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 const LINKS_MAX: u32 = 40;
 
 /// Returns a relative path without `.` or `..`. As at a root, a leading `..` has no effect.
-pub(crate) fn normalize(path: &Path) -> PathBuf {
+pub fn normalize(path: &Path) -> PathBuf {
     let mut normal = PathBuf::new();
     for component in path.components() {
         match component {
@@ -56,6 +56,11 @@ impl Tree {
     /// Returns the absolute path without links that a program would reach by `path`.
     pub(crate) fn simulated(&self, path: &Path) -> io::Result<String> {
         Ok(format!("/{}", self.resolve(path)?.to_string_lossy()))
+    }
+
+    /// Returns the absolute path that stands for a real one in the tree.
+    pub(crate) fn simulated_of(&self, real: &Path) -> String {
+        format!("/{}", real.strip_prefix(&self.0).unwrap_or(real).to_string_lossy())
     }
 
     /// Returns the real path of what `path` leads to.

@@ -7,8 +7,8 @@ pub(crate) const SYSTEM_FILE: &str = "system.toml";
 #[derive(Debug, Default)]
 pub(crate) struct Draft {
     pub(crate) files: Vec<(&'static str, String)>,
-    /// What the Compose file says, but the system file does not.
-    pub(crate) ignored: Vec<String>,
+    /// What the user should know about the Compose project.
+    pub(crate) notes: Vec<String>,
     /// The commands to run before the first sweep.
     pub(crate) steps: Vec<String>,
 }

@@ -5,6 +5,7 @@
 
 use mettle_world::host::Host;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 
 use super::Run;
@@ -18,6 +19,7 @@ const ASSERTIONS_MAX: usize = 10_000;
 #[derive(Deserialize)]
 struct Line {
     antithesis_assert: Option<Assertion>,
+    antithesis_setup: Option<IgnoredAny>,
 }
 
 #[derive(Deserialize)]
@@ -74,8 +76,12 @@ impl Run {
     pub(super) fn receive_assertion(&self, host: Host, text: &str) {
         for line in serde_json::Deserializer::from_str(text).into_iter() {
             match line {
-                Ok(Line { antithesis_assert: Some(assertion) }) => {
+                Ok(Line { antithesis_assert: Some(assertion), .. }) => {
                     self.count_assertion(host, &assertion);
+                }
+                Ok(Line { antithesis_setup: Some(_), .. }) => {
+                    self.state().test_commands.is_set_up = true;
+                    self.world.notify();
                 }
                 Ok(_) => {}
                 Err(error) => {

@@ -117,7 +117,7 @@ impl Run {
     }
 
     /// A client does not say which node failed its call, so the disk of any may be the cause.
-    fn disks_excuse(&self, state: &mut State, failure: &Failure<'_>) -> bool {
+    pub(super) fn disks_excuse(&self, state: &mut State, failure: &Failure<'_>) -> bool {
         let mut faulty: Vec<_> = Member::all(self.plan.members).collect();
         faulty.retain(|member| self.explains_errors(state, *member));
         let wiped = state.impairments.periods(Wiped).into_iter().filter(|_| self.plan.members > 1);

@@ -103,6 +103,9 @@ impl Run {
             if node.stop.is_requested {
                 return self.stopped(state, member, reason, message.text);
             }
+            if self.complete_job(state, member) {
+                return;
+            }
             let stop = state.timeline.stops.len();
             let abort = backtrace.clone();
             state.unchecked_exits.push(UncheckedExit { member, stop, message, abort });
@@ -317,7 +320,7 @@ impl Run {
             }
             return;
         }
-        if self.waives(state, NO_EXIT) {
+        if self.policy_expects_exit(state, member) || self.waives(state, NO_EXIT) {
             return;
         }
         let why = if state.timeline.faults.is_empty() {

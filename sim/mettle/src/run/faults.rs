@@ -101,7 +101,8 @@ impl Run {
         let struck = start::involved(self, planned);
         let (mut state, named) = (self.state(), planned.target.groups());
         // Only a fault that names a node affects it before it has joined.
-        let (members, absent): (Vec<_>, Vec<_>) = Member::all(self.plan.members).partition(|it| {
+        let remaining = Member::all(self.plan.members).filter(|it| !state.nodes[it].has_completed);
+        let (members, absent): (Vec<_>, Vec<_>) = remaining.partition(|it| {
             state.nodes[it].has_joined() || named.contains(&Group::Member((*it).into()))
         });
         let waits = matches!(planned.fault, Fault::Process(ProcessFault::CrashAt { .. }));
@@ -112,7 +113,7 @@ impl Run {
         };
         if let Some(action) = action_of(&self.system, planned) {
             let is_fit = |member: &Member| {
-                action.role.is_none_or(|role| role == self.role(*member))
+                action.role.is_none_or(|role| self.system.is_called(*member, role))
                     && (action.place != Place::On || state.nodes[member].started_ns.is_some())
             };
             candidates.retain(is_fit);

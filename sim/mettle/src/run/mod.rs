@@ -8,6 +8,8 @@
 //! | `isolated` | starts an isolated node, and answers its requests |
 //! | `programs`, `client_program`, `checker_program`, `assertions` | run helpers, clients and checkers that are programs, and read what programs report |
 //! | `setup`, `scripts`, `node_scripts`, `published`, `sites` | run the test's own code, its conditions, and the system's macros |
+//! | `suites`, `test_commands` | run an existing test suite, and Antithesis's test commands |
+//! | `services` | follows the restart policies of a Compose file, and waits for its jobs |
 //! | `lanes`, `read_back`, `finale`, `traffic` | hold and issue the operations: planned, after each restart, and final |
 //! | `triggers`, `pending_writes`, `faults`, `crashes`, `stops` | connect the faults of `mettle-plans` to the kernel |
 //! | `leaders`, `actions` | follow which node leads, and take an operator's steps |
@@ -47,12 +49,15 @@ mod published;
 mod read_back;
 mod readiness;
 mod scripts;
+mod services;
 mod serving;
 mod setup;
 mod sites;
 mod state;
 mod still;
 mod stops;
+mod suites;
+mod test_commands;
 mod traffic;
 mod triggers;
 
@@ -233,7 +238,7 @@ impl Run {
         self.start_faults(origin_ns);
         self.start_leader_tests();
         self.start_clients();
-        self.system.scripts_of(Phase::Traffic).for_each(|script| self.start_script(script));
+        self.drawn_scripts(Phase::Traffic).into_iter().for_each(|script| self.start_script(script));
     }
 
     fn is_healed(&self, state: &State) -> bool {

@@ -8,7 +8,7 @@ use mettle_world::member::Member;
 use super::Run;
 use crate::role::NodeCommand;
 use crate::rules::SCRIPT;
-use crate::script::{Harness as _, Main, Phase};
+use crate::script::{Harness as _, Kind, Main, Phase};
 
 /// The pause between two rounds of a script during the traffic (ns).
 const PAUSE_NS: u64 = SECOND / 10;
@@ -26,9 +26,9 @@ impl Run {
         let is_repeated = self.system.scripts[script].phase == Phase::Traffic;
         self.begin_script(script);
         while self.state().findings.is_empty() {
-            for member in Member::all(self.plan.members)
-                .filter(|member| self.system.role_name(*member) == role)
-            {
+            let nodes = Member::all(self.plan.members).filter(|it| self.system.label(*it) == role);
+            let is_on_each = self.system.scripts[script].kind == Kind::Plain;
+            for member in nodes.take(if is_on_each { usize::MAX } else { 1 }) {
                 match self.visit(member, &command, u64::MAX).await {
                     Some(Ok(())) if is_repeated => self.state().count_check(SCRIPT),
                     Some(Err(reason)) => {
@@ -64,7 +64,7 @@ impl Run {
     pub(super) fn start_restart_scripts(&self, member: Member) -> bool {
         let scripts = self.system.scripts_of(Phase::Restart).filter_map(|script| {
             match &self.system.scripts[script].main {
-                Main::OnNodes(role, command) if *role == self.system.role_name(member) => {
+                Main::OnNodes(role, command) if *role == self.system.label(member) => {
                     Some((script, command.clone()))
                 }
                 _ => None,

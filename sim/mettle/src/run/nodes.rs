@@ -37,6 +37,8 @@ pub(super) struct NodeState {
     pub(super) readiness: Progress,
     /// Whether the test allows exits, and its latest one had the code 0.
     pub(super) has_finished: bool,
+    /// Whether it is a job that has done its work, and so never starts again.
+    pub(super) has_completed: bool,
     /// How long after the start of the traffic it joins (ns), unless it is an initial node.
     joins_after_ns: Option<u64>,
     /// Whether its first start waits for other roles.
@@ -74,8 +76,9 @@ impl NodeState {
         }
     }
 
+    /// Returns whether it is part of the cluster now.
     pub(super) fn has_joined(&self) -> bool {
-        self.joins_after_ns.is_none() || self.starts > 0
+        (self.joins_after_ns.is_none() || self.starts > 0) && !self.has_completed
     }
 
     /// Returns when its next process may start (ns).
@@ -84,7 +87,7 @@ impl NodeState {
             .joins_after_ns
             .map_or(0, |ns| origin_ns.map_or(u64::MAX, |origin_ns| origin_ns + ns));
         let is_wanted = self.started_ns.is_none() && self.held_by.is_empty() && !self.awaits_roles;
-        if is_wanted {
+        if is_wanted && !self.has_completed {
             self.exit.as_ref().map_or(joins_ns, |(at_ns, _)| at_ns + RESTART_NS)
         } else {
             u64::MAX

@@ -22,6 +22,14 @@ const SIDECARS_MAX: usize = 20;
 /// For how long a run goes on after its first escape, to name further ones (ns).
 const ESCAPES_NS: u64 = SECOND;
 
+/// A call of a program that is not simulated, with the first host that has made it.
+pub(crate) struct Escape {
+    pub(crate) host: Host,
+    pub(crate) call: &'static str,
+    pub(crate) reason: String,
+    pub(crate) is_allowed: bool,
+}
+
 /// It is a static, because a run that gets stuck leaves no state.
 static STUCK: OnceLock<Stuck> = OnceLock::new();
 
@@ -120,10 +128,13 @@ impl Run {
             }
             Notice::Answer(line) => self.receive_answer(host, line),
             Notice::Assertion(line) => self.receive_assertion(host, line),
-            Notice::Escape(reason) => {
-                let escapes = &mut self.state().escapes;
-                if escapes.len() < ESCAPES_MAX && escapes.iter().all(|(_, known)| known != reason) {
-                    escapes.push((host, reason.to_owned()));
+            Notice::Escape(call, reason) => {
+                let (escapes, is_allowed) =
+                    (&mut self.state().escapes, self.system.rules.allows_escape(call));
+                let alike = escapes.iter().filter(|known| known.is_allowed == is_allowed);
+                if alike.count() < ESCAPES_MAX && escapes.iter().all(|known| known.reason != reason)
+                {
+                    escapes.push(Escape { host, call, reason: reason.to_owned(), is_allowed });
                     self.world.notify();
                 }
             }
@@ -170,7 +181,7 @@ impl Run {
     /// Ends a run soon after an escape that the test does not allow.
     pub(super) async fn check_escapes(self) {
         if !self.system.rules.waived.contains(NO_ESCAPE)
-            && self.until(u64::MAX, |state| !state.escapes.is_empty()).await
+            && self.until(u64::MAX, |state| state.escapes.iter().any(|it| !it.is_allowed)).await
         {
             self.until(self.world.now_ns() + ESCAPES_NS, |_| false).await;
             self.abandon(&mut self.state(), String::new());

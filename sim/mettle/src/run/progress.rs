@@ -219,7 +219,9 @@ impl Run {
 }
 
 fn is_stable(node: &NodeState, now_ns: u64) -> bool {
-    node.has_finished || node.started_ns.is_some_and(|started_ns| started_ns + STABLE_NS <= now_ns)
+    node.has_finished
+        || node.has_completed
+        || node.started_ns.is_some_and(|started_ns| started_ns + STABLE_NS <= now_ns)
 }
 
 fn lagging<'a>(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mettle_checker::display::duration;
-use mettle_scenarios::system::Readiness;
+use mettle_scenarios::system::{Condition, Readiness};
 use mettle_scenarios::time::SECOND;
 use mettle_world::host::{ClientNumber, Host};
 use mettle_world::member::Member;
@@ -69,15 +69,43 @@ impl Run {
         for member in Member::all(self.plan.members) {
             let awaits_roles = self.state().node(member).awaits_roles;
             let Some(role) = self.system.role_of(member).filter(|_| awaits_roles) else { continue };
-            let is_exempt =
-                |other| !role.after.iter().any(|name| name == self.system.role_name(other));
-            let unready = self.first_unready(is_exempt).await;
+            let mut unready = None;
+            for (name, condition) in &role.after {
+                if unready.is_none() {
+                    unready = self.first_unmet(name, *condition).await;
+                }
+            }
             self.state().node(member).awaits_roles = unready.is_some();
-            obstacle = obstacle.or(unready);
+            // The cause is a node that has started, and not one that waits for it.
+            let has_started = |(other, _): &(Member, _)| self.state().node(*other).starts > 0;
+            obstacle = if obstacle.as_ref().is_some_and(has_started) {
+                obstacle
+            } else {
+                unready.or(obstacle)
+            };
         }
         match obstacle {
             None => self.first_unready(|member| self.system.joins_later(member)).await,
             obstacle => obstacle,
+        }
+    }
+
+    /// Returns a node of a service or a role that does not meet a condition, and the complaint.
+    async fn first_unmet(&self, name: &str, condition: Condition) -> Option<(Member, String)> {
+        let own = self.system.labelled(name);
+        let awaited = if own.is_empty() { self.system.members_of(Some(name)) } else { own };
+        let is_pending = |member: &&Member| {
+            self.state().nodes.get(member).is_some_and(|node| {
+                node.starts == 0 || condition == Condition::Completed && !node.has_completed
+            })
+        };
+        match (awaited.iter().find(is_pending), condition) {
+            (Some(member), Condition::Completed) => {
+                Some((*member, format!("{member} has not completed")))
+            }
+            (Some(member), _) => Some((*member, format!("{member} has not started"))),
+            (None, Condition::Ready) => self.first_unready(|other| !awaited.contains(&other)).await,
+            (None, _) => None,
         }
     }
 
@@ -104,19 +132,25 @@ impl Run {
             return Some(format!("it has not printed {:?}", quote(&on_host(line, host))));
         }
         let program = test.program.as_ref().filter(|_| !has_answered)?;
+        // An early attempt may find the temporary server of an entry point, which Docker's first one misses.
+        let due_ns = self.state().node(member).last_start_ns + test.interval_ns;
+        if self.world.now_ns() < due_ns {
+            self.until(due_ns, |_| false).await;
+        }
+        let limit_ns = test.limit_ns.unwrap_or(self.plan.traffic.deadline_ns);
         let (starts, deadline_ns) =
-            (self.state().node(member).starts, self.world.now_ns() + self.plan.traffic.deadline_ns);
+            (self.state().node(member).starts, self.world.now_ns() + limit_ns);
         let test_command = command(program, host);
         let result = if test.is_on_node {
             let on_node: NodeCommand = Arc::new(move |_| test_command.clone());
-            self.visit(member, &on_node, self.plan.traffic.deadline_ns).await
+            self.visit(member, &on_node, limit_ns).await
         } else {
             let result = self.run_helper(TESTER, test_command, deadline_ns).await;
             self.world.kill(TESTER);
             result
         };
         if let Err(reason) = result.unwrap_or_else(|| Err(TIMED_OUT.to_owned())) {
-            self.until(self.world.now_ns() + RETRY_NS, |_| false).await;
+            self.until(self.world.now_ns() + RETRY_NS.max(test.interval_ns), |_| false).await;
             return Some(format!("its test {}", quote(&reason)));
         }
         let mut state = self.state();

@@ -11,10 +11,11 @@ use mettle_world::member::Member;
 use mettle_world::trace::Kind;
 
 use super::Run;
+use super::suites::SuiteRun;
 use crate::Context;
 use crate::history::quote;
 use crate::rules::{NO_HANG, SCRIPT, violation};
-use crate::script::{Harness, Main, Phase};
+use crate::script::{Harness, Kind as ScriptKind, Main, Phase, Script};
 use crate::system_file::command;
 
 /// The time that the nodes get to listen, before a script calls them. A program also pauses this long between its runs.
@@ -33,8 +34,13 @@ impl Run {
 
     pub(super) fn start_script(&self, script: usize) {
         self.state().scripts.insert(script);
+        let Script { phase, kind, .. } = &self.system.scripts[script];
         // An engine's process starts its scripts itself.
-        if let Main::Program(program) = &self.system.scripts[script].main {
+        if let (Phase::Traffic, ScriptKind::Suite) = (phase, kind) {
+            self.world.spawn(self.clone().run_suite(script));
+        } else if let (Phase::Traffic, ScriptKind::TestCommand(kind, _)) = (phase, kind) {
+            self.start_test_command(script, *kind);
+        } else if let Main::Program(program) = &self.system.scripts[script].main {
             self.world.spawn(self.clone().run_program(script, program.clone()));
         } else if let Main::OnNodes(role, command) = &self.system.scripts[script].main {
             self.world.spawn(self.clone().run_on_nodes(script, role, command.clone()));
@@ -72,6 +78,51 @@ impl Run {
         }
     }
 
+    /// Returns the node on which a suite or a test command runs during the faults, unless it has a host of its own.
+    fn node_of(&self, script: usize) -> Option<Member> {
+        let Main::OnNodes(label, _) = self.system.scripts[script].main else { return None };
+        self.system.labelled(label).first().copied()
+    }
+
+    /// Runs a script that is a program once. Returns `None` if it was killed: at `deadline_ns`, or with its node.
+    pub(super) async fn run_once(
+        &self,
+        script: usize,
+        deadline_ns: u64,
+    ) -> Option<Result<(), String>> {
+        match &self.system.scripts[script].main {
+            Main::Program(program) => {
+                let result = self
+                    .run_helper(host(script), command(program, host(script)), deadline_ns)
+                    .await;
+                self.world.kill(host(script));
+                result
+            }
+            Main::OnNodes(_, command) => {
+                let limit_ns = deadline_ns.saturating_sub(self.world.now_ns());
+                self.visit(self.node_of(script)?, command, limit_ns).await
+            }
+            Main::Function(_) => unreachable!("only a system file has suites and test commands"),
+        }
+    }
+
+    /// Returns until when a script of the traffic can run without counting as hung (ns).
+    pub(super) fn last_moment_ns(&self) -> u64 {
+        self.plan.duration_ns + self.plan.converge_ns / 10 * 9
+    }
+
+    pub(super) fn fail_script(&self, script: usize, error: &str) {
+        self.state().quoted = Some(self.node_of(script).map_or(host(script), Host::Member));
+        self.end_script(script, Some(error.to_owned()));
+    }
+
+    /// Ends a script that has counted its own successes.
+    pub(super) fn leave_script(&self, script: usize) {
+        self.trace_script(script, "ends");
+        self.state().scripts.remove(&script);
+        self.world.notify();
+    }
+
     fn trace_script(&self, index: usize, verb: &str) {
         let (script, now_ns) = (&self.system.scripts[index], self.world.now_ns());
         self.world.trace.record(now_ns, None, Kind::Client, format_args!("{script} {verb}"));
@@ -85,7 +136,7 @@ impl Run {
     }
 
     pub(super) async fn run_in_order(&self, phase: Phase) {
-        for script in self.system.scripts_of(phase) {
+        for script in self.drawn_scripts(phase) {
             if self.state().findings.is_empty() {
                 self.start_script(script);
                 self.await_scripts("its start").await;
@@ -126,6 +177,9 @@ impl Harness for Run {
         self.trace_script(script, "ends");
         let state = &mut *self.state();
         state.scripts.remove(&script);
+        if error.is_none() && self.system.scripts[script].kind == ScriptKind::Suite {
+            state.count_suite(SuiteRun::Undisturbed);
+        }
         match error {
             None => state.count_check(self.system.scripts[script].check()),
             Some(error) => _ = self.report(state, self.script_failure(script, &error)),

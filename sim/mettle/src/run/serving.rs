@@ -104,6 +104,9 @@ impl Run {
         let members = || Member::all(self.plan.members);
         let role = |member| self.system.role_name(member);
         for member in members().filter(|it| !self.is_exempt(*it)) {
+            if state.nodes[&member].has_completed {
+                continue;
+            }
             let has_clients = members().any(|it| role(it) == role(member) && has_replied(it));
             if !has_clients {
                 // The test's own code is all that can tell whether these nodes work.

@@ -60,6 +60,8 @@ impl Run {
             self.until(START_NS, |_| false).await;
         }
         self.await_readiness().await;
+        self.await_services().await;
+        self.await_setup_complete().await;
         self.run_in_order(Phase::Setup).await;
         if self.plan.boot.is_some() && self.state().findings.is_empty() {
             self.start_client_programs();

@@ -21,10 +21,12 @@ use super::exits::UncheckedExit;
 use super::hangs::Pending;
 use super::lanes::{Step, Traffic};
 use super::nodes::NodeState;
+use super::programs::Escape;
 use super::published::Published;
 use super::serving::Serving;
 use super::setup::START_NS;
 use super::sites::Sites;
+use super::test_commands::TestCommands;
 use super::triggers::Trap;
 use crate::known;
 use crate::node::Harness;
@@ -64,8 +66,8 @@ pub(crate) struct State {
     pub(crate) assertions: BTreeMap<String, u64>,
     /// When each of those, and each `sometimes!`, first held (ns).
     pub(crate) first_held_ns: BTreeMap<String, u64>,
-    /// Why each call of a program is not simulated, with the first host that has made it.
-    pub(crate) escapes: Vec<(Host, String)>,
+    pub(crate) escapes: Vec<Escape>,
+    pub(super) test_commands: TestCommands,
     /// The names of the nodes' background processes that have exited with an error.
     pub(crate) failed_sidecars: BTreeSet<String>,
     /// The hosts that run a script or a readiness test, each with how that has ended.
@@ -152,7 +154,9 @@ impl State {
             Some(0) if !system.has_model() && self.timeline.end_ns <= START_NS => &[NO_EXIT],
             Some(_) => &[],
         };
-        self.findings.first().is_some_and(|first| checks.contains(&first.checker.as_str()))
+        // A crash is no mistake in the setup, and its report has the core file.
+        self.stacks.panic.is_none()
+            && self.findings.first().is_some_and(|first| checks.contains(&first.checker.as_str()))
     }
 
     pub(super) fn new(plan: &Plan, system: &System) -> State {

@@ -20,8 +20,8 @@ use crate::history::quote;
 use crate::rules::{GRACEFUL_STOP, NO_EXIT, NO_HANG, violation};
 
 const SIGTERM: i32 = 15;
-/// By convention, a process that has handled SIGTERM may exit with this code.
-const TERMINATED: i32 = 128 + SIGTERM;
+/// By convention, a process that has handled a signal may exit with its number plus this.
+const SIGNALLED: i32 = 128;
 
 /// The graceful stop of one process.
 #[derive(Default)]
@@ -68,6 +68,10 @@ impl Run {
         self.fault_ends(planned, span);
     }
 
+    fn stop_signal(&self, member: Member) -> i32 {
+        self.system.role_of(member).and_then(|role| role.stop_signal).unwrap_or(SIGTERM)
+    }
+
     /// Returns false if the node is down, or already stopping.
     fn request_stop(&self, member: Member, id: u32) -> bool {
         let mut state = self.state();
@@ -79,7 +83,7 @@ impl Run {
         let needs_signal = !node.stop.is_awaited && !self.system.is_engine();
         drop(state);
         if needs_signal {
-            self.world.terminate(Host::Member(member));
+            self.world.signal(Host::Member(member), self.stop_signal(member));
         }
         true
     }
@@ -92,14 +96,17 @@ impl Run {
         reason: String,
         message: String,
     ) {
-        let has_returned = state.node(member).stop.has_returned;
+        let (has_returned, signal) =
+            (state.node(member).stop.has_returned, self.stop_signal(member));
         match self.world.exit_status(Host::Member(member)) {
-            Some(ExitStatus::Code(0 | TERMINATED)) => state.count_check(GRACEFUL_STOP),
+            Some(ExitStatus::Code(code)) if [0, SIGNALLED + signal].contains(&code) => {
+                state.count_check(GRACEFUL_STOP);
+            }
             Some(ExitStatus::Returned) if has_returned => state.count_check(GRACEFUL_STOP),
-            Some(ExitStatus::Signal(SIGTERM)) => {
+            Some(ExitStatus::Signal(fatal)) if fatal == signal => {
                 state.traffic.crash(self.world.now_ns());
                 state.not_checked.insert(
-                    self.system.rules.spelled("a graceful stop, because the process did not handle SIGTERM",
+                    self.system.rules.spelled("a graceful stop, because the process did not handle its stop signal",
 "a graceful stop, because the process handled neither SIGTERM nor `Node::stopping`"),
                 );
             }

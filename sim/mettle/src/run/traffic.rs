@@ -37,7 +37,12 @@ impl Run {
             let (run, mut nodes) = (self.clone(), self.node(Member::first()).cluster());
             let (client, mut host) = (client.clone(), client_host(lane));
             if let NewClient::Program(clients) = &client {
-                nodes.retain(|node| clients.role.as_ref().is_none_or(|role| role == node.role()));
+                nodes.retain(|node| {
+                    clients
+                        .role
+                        .as_ref()
+                        .is_none_or(|role| self.system.is_called(node.member, role))
+                });
                 // The program has the lane's own host.
                 host = Host::Client(ClientNumber::watcher(lane));
             }

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::Sim;
 use crate::condition::Condition;
-use crate::script::{Main, Phase, Script, on_tokio};
+use crate::script::{Kind, Main, Phase, Script, on_tokio};
 use crate::{Command, Context, Error, Node};
 
 /// A test's own code. In a cluster, each setup, script and final check has a host of its own. For an engine, it is a
@@ -113,7 +113,13 @@ impl Sim {
     #[track_caller]
     fn add_main(mut self, phase: Phase, name: &str, main: Main) -> Sim {
         let site = Location::caller().to_string();
-        self.0.system.scripts.push(Script { phase, name: name.to_owned(), site, main });
+        self.0.system.scripts.push(Script {
+            phase,
+            name: name.to_owned(),
+            site,
+            main,
+            kind: Kind::Plain,
+        });
         self
     }
 

@@ -35,9 +35,9 @@ A scenario has further options, which `mettle run SCENARIO --help` lists.";
 #[derive(Parser)]
 #[command(name = "mettle", bin_name = "mettle", version, no_binary_name = true, after_help = AFTER_HELP)]
 pub(super) enum Mettle {
-    /// Write a system file, from a Compose file or with a toy server
+    /// Write a system file, for a Compose project or with a toy server
     Init {
-        /// The Compose file [default: the one in this directory, if there is one]
+        /// The Compose file, or its directory [default: this directory, if it has one]
         compose: Option<PathBuf>,
         /// Write a client for this model, such as list-append [default: map]
         #[arg(long)]

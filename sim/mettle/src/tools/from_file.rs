@@ -6,8 +6,11 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use mettle_kernel::unsupported;
 use mettle_scenarios::file::read_text;
-use mettle_scenarios::system::{self as file, Meanings, OpenImage, Place, Program, SystemFile};
+use mettle_scenarios::system::{
+    self as file, CommandKind, Meanings, Openers, Place, Program, Schedule, SystemFile,
+};
 use mettle_world::host::Host;
 
 use super::Test;
@@ -15,15 +18,15 @@ use crate::models::transactions::{ListAppend, RwRegister};
 use crate::models::{bank, counter, kafka, lock, log, map, queue, register, set};
 use crate::promises::Promised;
 use crate::role::{self, LeaderTest, NodeCommand};
-use crate::rules::{NO_ERROR, NO_ESCAPE, NO_EXIT, NO_HANG, NO_PANIC};
+use crate::rules::{NO_ERROR, NO_ESCAPE, NO_EXIT, NO_HANG, NO_PANIC, escape_of};
 use crate::scenario::Source;
-use crate::script::{Main, Phase, Script};
+use crate::script::{Kind, Main, Phase, Script};
 use crate::system::{NewClient, Shape, System};
 use crate::system_file::command;
 use crate::workload::{NO_MODEL, Opaque, Workload, workload};
 use crate::{Action, Role};
 
-pub(super) static OPEN_IMAGE: OnceLock<OpenImage> = OnceLock::new();
+pub(super) static OPENERS: OnceLock<Openers> = OnceLock::new();
 
 /// Reads a system file. `settings` replace the values of its variables.
 pub(super) fn load(
@@ -33,8 +36,8 @@ pub(super) fn load(
 ) -> Result<Test, String> {
     let text =
         read_text(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
-    let open_image = *OPEN_IMAGE.get().expect("only the command reads system files");
-    let file = SystemFile::parse_with_images(path, &text, &settings, open_image, meanings)
+    let openers = *OPENERS.get().expect("only the command reads system files");
+    let file = SystemFile::parse_with(path, &text, &settings, openers, meanings)
         .map_err(|error| error.to_string())?;
     let (model, promises) = match &file.clients {
         None => (&NO_MODEL as _, Promised::default()),
@@ -42,12 +45,18 @@ pub(super) fn load(
             model(clients).map_err(|error| format!("{}: in [clients]: {error}", clients.place))?
         }
     };
+    let services = file
+        .roles
+        .iter()
+        .flat_map(|role| std::iter::repeat_n(role.service_name(), role.nodes as usize));
+    let services: Vec<Option<String>> = services.map(|name| name.map(str::to_owned)).collect();
     let roles = file.roles.into_iter().map(|written| role(written, &file.actions)).collect();
     let clients = file.clients.as_ref().map(|clients| clients.count);
     let client = file.clients.map(|it| NewClient::Program(it.into()));
     let mut system = System::new(Shape::Cluster { roles, client }, model, clients);
-    system.scripts = file.scripts.into_iter().map(script).collect();
-    system.actions = file.actions.into_iter().map(action).collect();
+    system.scripts = file.scripts.into_iter().flat_map(scripts).collect();
+    system.actions = file.actions.into_iter().map(|written| action(written, &services)).collect();
+    system.inputs = file.inputs;
     system.probes = file.probes.into_iter().map(|name| &*name.leak()).collect();
 
     let rules = &mut system.rules;
@@ -61,6 +70,15 @@ pub(super) fn load(
     ];
     let allows = |word: &str| file.allowed.iter().any(|it| it == word);
     rules.waived.extend(checks.into_iter().filter(|it| allows(it.0)).map(|it| it.1.to_owned()));
+    for call in &file.allowed_calls {
+        if !unsupported::is_call(call) {
+            return Err(format!(
+                "{}: in `allow_calls`: `{call}` is no system call",
+                path.display()
+            ));
+        }
+        rules.waived.insert(escape_of(call));
+    }
     rules.allows_standbys = allows("standbys");
     rules.recovery_ns = file.recovery_ns.unwrap_or(rules.recovery_ns);
     rules.stop_ns = file.stop_ns.unwrap_or(rules.stop_ns);
@@ -112,16 +130,28 @@ fn for_node(program: Program) -> NodeCommand {
 }
 
 fn role(written: file::Role, actions: &[file::Action]) -> Role {
-    let file::Role { name, nodes, joins_after_ns, program, ready, leader, after, .. } = written;
-    let mut restarts = actions.to_vec();
-    restarts.retain(|action| action.place == Place::Restart);
-    for restart in &mut restarts {
+    let service_name = written.service_name();
+    let restarts = actions.iter().filter(|action| action.place == Place::Restart).map(|action| {
+        let mut program = action.commands_on(service_name).program.clone();
         // The programs that run beside the first command also run beside this one.
-        restart.program.add_missing_files(&program);
-    }
+        program.add_missing_files(&written.program);
+        (action.name.clone(), program)
+    });
+    let restarts: BTreeMap<String, Program> = restarts.collect();
+    let file::Role {
+        name,
+        nodes,
+        joins_after_ns,
+        program,
+        ready,
+        leader,
+        after,
+        stop_signal,
+        service,
+    } = written;
     let role = Role::command(name.leak(), nodes, move |node| {
-        let restart = restarts.iter().find(|action| Some(&*action.name) == node.last_restart());
-        command(restart.map_or(&program, |action| &action.program), Host::Member(node.member))
+        let restart = node.last_restart().and_then(|name| restarts.get(name));
+        command(restart.unwrap_or(&program), Host::Member(node.member))
     });
     let leader = leader.map(|file::Leadership { lines, until, program, .. }| match program {
         Some(program) => LeaderTest::Command(for_node(program)),
@@ -131,16 +161,30 @@ fn role(written: file::Role, actions: &[file::Action]) -> Role {
         ready: ready.map(Arc::new),
         after,
         leader,
+        stop_signal,
+        service,
         ..role.joins_after(Duration::from_nanos(joins_after_ns))
     }
 }
 
-fn action(written: file::Action) -> Action {
-    let file::Action { name, place, role, target, program, undo, at_most, limit_ns, .. } = written;
-    let main = |program| role::Main::Command(for_node(program));
-    let action = Action::of(name.leak(), place, (place != Place::Restart).then(|| main(program)));
+/// `services` has the service of each node.
+fn action(written: file::Action, services: &[Option<String>]) -> Action {
+    let main = |select: fn(&file::Commands) -> Option<&Program>| {
+        let of_node =
+            |service: &Option<String>| select(written.commands_on(service.as_deref())).cloned();
+        let programs = services.iter().map(of_node).collect::<Option<Vec<Program>>>()?;
+        Some(role::Main::Command(Arc::new(move |node| {
+            command(
+                &programs[node.member.index().min(programs.len() - 1)],
+                Host::Member(node.member),
+            )
+        })))
+    };
+    let (step, undo) = (main(|it| Some(&it.program)), main(|it| it.undo.as_ref()));
+    let file::Action { name, place, role, target, at_most, limit_ns, .. } = written;
+    let action = Action::of(name.leak(), place, step.filter(|_| place != Place::Restart));
     Action {
-        undo: undo.map(main),
+        undo,
         role: role.map(|name| &*name.leak()),
         target,
         at_most,
@@ -149,16 +193,32 @@ fn action(written: file::Action) -> Action {
     }
 }
 
-fn script(file::Script { phase, name, place, program, on, .. }: file::Script) -> Script {
-    let phase = match phase {
-        "setup" => Phase::Setup,
-        "traffic" => Phase::Traffic,
-        "restart" => Phase::Restart,
-        _ => Phase::Final,
+fn scripts(file::Script { schedule, name, place, program, on }: file::Script) -> Vec<Script> {
+    let (phases, kind): (&[Phase], _) = match schedule {
+        Schedule::Setup => (&[Phase::Setup], Kind::Plain),
+        Schedule::Traffic => (&[Phase::Traffic], Kind::Plain),
+        Schedule::Final => (&[Phase::Final], Kind::Plain),
+        Schedule::Restart => (&[Phase::Restart], Kind::Plain),
+        Schedule::Suite => (&[Phase::Setup, Phase::Traffic, Phase::Final], Kind::Suite),
+        Schedule::TestCommand(kind, template) => {
+            let phases: &[Phase] = match kind {
+                CommandKind::First => &[Phase::Setup],
+                CommandKind::Eventually | CommandKind::Finally => &[Phase::Final],
+                _ => &[Phase::Traffic],
+            };
+            (phases, Kind::TestCommand(kind, template))
+        }
     };
     let main = match on {
         Some(role) => Main::OnNodes(role.leak(), for_node(program)),
         None => Main::Program(program.into()),
     };
-    Script { phase, name, site: place, main }
+    let script = |phase: &Phase| Script {
+        phase: *phase,
+        name: name.clone(),
+        site: place.clone(),
+        main: main.clone(),
+        kind: kind.clone(),
+    };
+    phases.iter().map(script).collect()
 }

@@ -84,7 +84,7 @@ impl Runner {
     fn difference(&self, report: &Path, recorded: &Verdict, judged: &Judged) -> String {
         let is_system_file = self.test.system.rules.settings.is_some();
         let tool = if is_system_file { "`mettle`" } else { "the test program" };
-        let known = Origin::of(&self.program, is_system_file)
+        let known = Origin::of(&self.program, &self.test.system)
             .ok()
             .and_then(|now| now.changes_since(report, tool));
         let mut causes = known.clone().unwrap_or_default();
@@ -150,7 +150,7 @@ impl Runner {
 
     /// Returns whether nothing that a run has depended on so far differs from what a report has recorded.
     pub(super) fn is_unchanged(&self, report: &Path, recorded: &Verdict, judged: &Judged) -> bool {
-        let now = Origin::of(&self.program, self.test.system.rules.settings.is_some());
+        let now = Origin::of(&self.program, &self.test.system);
         now.is_ok_and(|now| now.changes_since(report, "").is_some_and(|changes| changes.is_empty()))
             && changed_files(report, judged).is_none()
             && recorded.plan_hash == judged.verdict.plan_hash

@@ -235,7 +235,8 @@ impl Runner {
         let report = Some((directory.to_owned(), self.program.clone()));
         let mut job = self.job(plan);
         job.output.report = report;
-        job.observation.keeps_crashes = true;
+        // A core file has the variables of its process, and those of a Compose project may be secret.
+        job.observation.keeps_crashes = self.test.system.inputs.fingerprints.is_empty();
         job
     }
 

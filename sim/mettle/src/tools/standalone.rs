@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use mettle_reports::program::{self, Program};
-use mettle_scenarios::system::{Meanings, OpenImage};
+use mettle_scenarios::system::{Meanings, Openers};
 use mettle_sweep::command::faults;
 use mettle_sweep::console::Console;
 use mettle_sweep::flags::REPORTS;
@@ -21,8 +21,8 @@ use crate::rules::Rules;
 /// What only the command needs. Its package supplies these, so that a Rust test does not compile them.
 #[doc(hidden)]
 pub struct CommandExtras {
-    /// Unpacks a container image.
-    pub open_image: OpenImage,
+    /// Unpacks a container image, and reads a Compose project.
+    pub openers: Openers,
     /// Runs `mettle init`.
     pub init: Init,
 }
@@ -33,7 +33,7 @@ type Init = fn(Option<PathBuf>, Option<String>, Option<String>) -> Result<String
 /// Carries out a command of `mettle` that is not for another program. Returns its exit code.
 #[doc(hidden)]
 pub fn mettle_command(words: &[OsString], extras: CommandExtras) -> u8 {
-    from_file::OPEN_IMAGE.get_or_init(|| extras.open_image);
+    from_file::OPENERS.get_or_init(|| extras.openers);
     TOOL.get_or_init(|| "mettle");
     let Some((arguments, file)) = program::arguments().zip(words.first()) else {
         return main(words, extras.init);

@@ -21,7 +21,7 @@ use crate::portfolio;
 use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
 use crate::verdict::{
     ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, PUBLISHED, REQUESTED, RESTARTS,
-    STEADY_CALLS, SYNCS, THREAD_SWITCHES, WAIVED,
+    STEADY_CALLS, SUITE_RUNS, SYNCS, THREAD_SWITCHES, WAIVED,
 };
 use crate::{promises, scenario};
 
@@ -78,6 +78,8 @@ pub struct Summary {
     /// How the user gets the families of fault that were not drawn. `None` if the plan is not drawn from a list.
     draws_all: Option<&'static str>,
     holds: u64,
+    /// The counts of [`SUITE_RUNS`].
+    suite_runs: [u64; 3],
     /// The number of runs of each kind, other than full ones.
     focused: BTreeMap<Focus, u64>,
     /// How often the leader has changed, if a role of several nodes has had one.
@@ -155,6 +157,16 @@ impl Summary {
         (!all.is_empty()).then(|| all.join("; "))
     }
 
+    fn suite(&self) -> Option<String> {
+        let [undisturbed, passed, excused] = self.suite_runs;
+        (undisturbed > 0).then(|| {
+            format!(
+                "{} passed before and after the faults; during them {passed} passed, and {excused} failed with a fault as the excuse",
+                count(undisturbed as usize, "run")
+            )
+        })
+    }
+
     fn full_runs(&self) -> u64 {
         self.runs - self.focused.values().sum::<u64>()
     }
@@ -195,6 +207,7 @@ impl Summary {
         self.seconds += verdict.sim_seconds;
         self.operations += verdict.operations.ok;
         self.holds += seen(HOLDS);
+        self.suite_runs.iter_mut().zip(SUITE_RUNS).for_each(|(total, name)| *total += seen(name));
         for focus in [Focus::Short, Focus::LongFaults, Focus::HeldThreads, Focus::Continuation] {
             if seen(portfolio::describe(focus).0) > 0 {
                 *self.focused.entry(focus).or_default() += 1;
@@ -377,6 +390,7 @@ impl Summary {
                 "activity",
                 Some(format!("{}, {} KiB sent", counts.join(", "), self.bytes_sent.div_ceil(1024))),
             ),
+            ("suite", self.suite()),
             ("portfolio", self.portfolio()),
             ("not tested", self.not_tested()),
             ("not drawn", self.not_drawn()),

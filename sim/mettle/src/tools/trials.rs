@@ -64,7 +64,7 @@ impl<'a, T: Clone + Serialize + DeserializeOwned> Trials<'a, T> {
         limit: Duration,
     ) -> Result<Trials<'a, T>, Problem> {
         let open = || -> io::Result<State<T>> {
-            let origin = Origin::of(&runner.program, runner.test.system.rules.settings.is_some())?;
+            let origin = Origin::of(&runner.program, &runner.test.system)?;
             let subject =
                 serde_json::to_vec(&(origin, &original.verdict.trace_hash, signature.to_string()))?;
             let header = hash(&subject) + "\n";

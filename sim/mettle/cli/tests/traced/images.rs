@@ -28,7 +28,7 @@ const SAVE: &str = r#"
     tar -cf image.tar manifest.json config.json layer.tar
     rm -r root"#;
 
-fn execute(project: &Project, script: &str) {
+pub(crate) fn execute(project: &Project, script: &str) {
     assert!(
         Command::new("sh")
             .args(["-ec", script])
@@ -37,6 +37,17 @@ fn execute(project: &Project, script: &str) {
             .unwrap()
             .success()
     );
+}
+
+/// Makes a directory with a shell and a few tools of the real machine.
+pub(crate) fn shell_image(project: &Project, directory: &str) {
+    let script = format!(
+        "mkdir -p {directory}/bin; cd {directory}
+        for name in sh cat ls mv rm sleep sync uname; do
+            cp /bin/$name bin/; cp -L --parents $(ldd /bin/$name | grep -o '/[^ ]*') .
+        done"
+    );
+    execute(project, &script);
 }
 
 fn with_image(name: &str, keys: &str, build: &str) -> Project {
@@ -109,4 +120,52 @@ fn a_role_starts_once_the_test_on_another_roles_node_succeeds() {
     let log = run("after", &[&first, &second, SCRIPT], 0, &[]).report("log.txt");
     assert!(log.find("earlier").unwrap() < log.find("later").unwrap(), "{log}");
     run("after-later", &[&second, IDLE, SCRIPT], 4, &["a role cannot wait for `first`"]);
+}
+
+#[test(needs(PTRACE))]
+fn another_image_keeps_only_the_volumes() {
+    let script = "echo SEES $(ls /data/state /state 2>/dev/null); echo > /data/state; echo > /state; exec sleep 1000";
+    let upgrade = shell("[[action]]\nname = 'upgrade'\nrun = 'restart'\nimage = 'new'", script);
+    let fault = "[[fault]]\nkind = 'upgrade'\ntarget = 'm1'\nat = '100ms'\nfor = '100ms'";
+    let role = shell("[[role]]\nimage = 'old'", script);
+    let project = Project::new("new-image", "", &[&role, &upgrade, fault, SCRIPT]);
+    shell_image(&project, "old");
+    shell_image(&project, "new");
+    project.prints("run s.toml", 0, &[]);
+    let log = project.report("log.txt");
+    let seen: Vec<&str> =
+        log.lines().filter_map(|line| Some(line.split_once("SEES")?.1.trim())).collect();
+    assert_eq!(seen, ["", "/data/state"]);
+}
+
+/// The setting of the disks is known only after the boot, when they are already in use.
+#[test(needs(PTRACE))]
+fn after_a_boot_a_write_saves_its_whole_block() {
+    let source = r#"
+        #include <fcntl.h>
+        #include <stdio.h>
+        #include <unistd.h>
+        int main(void) {
+            char page[4096] = "old";
+            int file = open("page", O_CREAT | O_RDWR, 0644);
+            if (!pread(file, page, sizeof page, 0)) {
+                pwrite(file, page, sizeof page, 0);
+                dprintf(1, "up\n");
+                do usleep(20000), pwrite(file, "old", 3, 0); while (!fsync(file));
+                pwrite(file, "new", 3, 0), fsync(file), usleep(300000);
+                pwrite(file, "x", 1, 4095), fsync(file);
+            }
+            dprintf(1, "up with %s\n", page);
+            pause();
+        }"#;
+    let faults = "[[fault]]\nkind = 'sync_error'\ncache = 'kept'\nsticky = true\ntarget = 'm1'\nat = '100ms'\nfor = '100ms'
+        [[fault]]\nkind = 'power_loss'\ntarget = 'm1'\nat = '700ms'\nfor = '100ms'";
+    let project = Project::new(
+        "whole-block",
+        "",
+        &["[[role]]\ncommand = ['./program']\nready.line = 'up'", faults, SCRIPT],
+    );
+    project.compile(source);
+    project.prints("run s.toml", 0, &[]);
+    assert_has(&project.report("log.txt"), &["up with new"]);
 }

@@ -6,6 +6,7 @@ extern crate mettle_testing;
 
 mod builder;
 mod commands;
+mod compose;
 mod coverage;
 mod debugger;
 mod engines;
@@ -23,7 +24,9 @@ mod project;
 mod redis;
 mod references;
 mod routes;
+mod shards;
 mod snapshots;
+mod suites;
 mod support;
 mod surroundings;
 mod system_files;

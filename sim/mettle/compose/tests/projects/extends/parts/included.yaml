@@ -1,0 +1,5 @@
+services:
+  format:
+    image: tools:${OF_PARTS}-${BOTH}
+    volumes: [./out:/out]
+    user: "70:70"
