@@ -25,10 +25,9 @@ impl Startup {
             return;
         }
         // The copy may lack votes and acknowledged writes. A force gives those up.
-        if self.files.is_copy && self.record.phase == Phase::Active && !self.is_forcing() {
-            if self.is_alone() {
-                return self.exit(Exit::Copied);
-            }
+        let is_copy =
+            self.files.is_copy && self.record.phase == Phase::Active && !self.is_forcing();
+        if is_copy && !self.is_alone() {
             self.record.phase = Phase::OldCopy;
         }
         let is_state_lost = self.contents.loss == Some(Loss::State)
@@ -48,8 +47,11 @@ impl Startup {
         if is_sure {
             self.save();
         }
-        // A repair begins in a new process, which reads the files once more: a read error may pass.
-        if is_state_lost || is_log_lost && is_sure && self.others_have_quorum() {
+        if is_copy && self.is_alone() {
+            // Only after the save, which makes a spent `--force-new-cluster` usable again.
+            self.exit(Exit::Copied);
+        } else if is_state_lost || is_log_lost && is_sure && self.others_have_quorum() {
+            // A repair begins in a new process, which reads the files once more: a read error may pass.
             self.exit(Exit::Restart);
         } else if self.needs_state() && self.contents.start == 0 {
             self.rebuild_state();

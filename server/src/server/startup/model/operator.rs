@@ -87,7 +87,13 @@ impl Run {
                     let forced =
                         if step == Step::ForceThis { m } else { self.world.newest(m, None)? };
                     others.retain(|n| *n != forced);
-                    let kept = self.world.machines[forced].disk.wal.as_ref()?.log.writes;
+                    let wal = self.world.machines[forced].disk.wal.as_ref()?;
+                    let (kept, (cluster, _)) = (wal.log.writes, wal.owner);
+                    // An old copy may predate a move to another cluster, and the operator chooses the copy's.
+                    for n in self.world.team(m).into_iter().filter(|_| step == Step::ForceThis) {
+                        let meant_for = &mut self.world.machines[n].meant_for;
+                        *meant_for = meant_for.map(|_| cluster);
+                    }
                     self.discard_if(remedy.discards == Discards::NotInForced, kept);
                     self.force(forced)?;
                 }

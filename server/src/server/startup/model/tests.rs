@@ -134,6 +134,12 @@ fn every_incident_alone_is_survived() {
 }
 
 #[test]
+fn a_copy_can_be_forced_after_a_refused_force() {
+    let clusters = [Cluster::new(Shape::WithLearner)];
+    check("a forced copy", cluster(&clusters, &[FileCopy, Force], budget(2, 0, 0)));
+}
+
+#[test]
 fn a_rollback_after_a_crash_is_safe() {
     let incidents = [EarlierRelease, DamageWal];
     let model = cluster(&[Cluster::new(Shape::Three)], &incidents, budget(2, 1, 0));
