@@ -10,8 +10,11 @@ use crate::rules::{NO_ERROR, SCRIPT};
 use crate::script::Harness as _;
 use crate::verdict::SUITE_RUNS;
 
-/// The pause between two runs of a suite (ns).
+/// The shortest pause between two runs of a suite (ns).
 const PAUSE_NS: u64 = SECOND / 10;
+/// The most times that a suite starts during the faults. Computation takes no simulated time, so a short suite would
+/// otherwise start hundreds of times.
+const STARTS_MAX: u64 = 32;
 
 /// The indexes of [`SUITE_RUNS`].
 #[derive(Clone, Copy)]
@@ -50,7 +53,8 @@ impl Run {
                 let why = self.why_unexplained(&self.state());
                 return self.fail_script(script, &format!("{why}: {error}"));
             }
-            self.until(self.world.now_ns() + PAUSE_NS, |_| false).await;
+            let next_ns = began_ns + self.plan.duration_ns / STARTS_MAX;
+            self.until(next_ns.max(self.world.now_ns() + PAUSE_NS), |_| false).await;
         }
         self.leave_script(script);
     }
