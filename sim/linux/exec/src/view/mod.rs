@@ -180,13 +180,14 @@ impl View {
         self.find(path).map_or_else(|| errno(libc::ENOENT), |(provided, _)| Ok(provided))
     }
 
-    /// Returns the mode and the owners of a file of the image, or of a mounted one that only its owner may read. The
-    /// other modes of a mount depend on the umask of a checkout.
+    /// Returns the mode and the owners of a file of the image, or of one that a container mounts and only its owner
+    /// may read, such as a key. The other modes of a mount depend on the umask of a checkout.
     pub(crate) fn access(&self, path: &str) -> Option<Access> {
         let (provided, Some(real)) = self.find(path)? else { return None };
         let metadata = real.metadata().ok()?;
         if !self.is_in_image(&real) {
-            let is_private = matches!(provided, Provided::File { .. })
+            let is_private = self.image().is_some()
+                && matches!(provided, Provided::File { .. })
                 && metadata.mode() & (libc::S_IRWXG | libc::S_IRWXO) == 0;
             return is_private.then(|| Access { mode: metadata.mode() & 0o700, user: 0, group: 0 });
         }
