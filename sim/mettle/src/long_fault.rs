@@ -22,6 +22,7 @@ const WAIT_NS: u64 = 3 * SECOND;
 /// Few moments of a write matter, so the faults that aim at one repeat for up to this long (ns), and this often.
 const SERIES_NS: u64 = 24 * SECOND;
 const SERIES_MAX: u64 = 3;
+const PARTITION: Fault = Fault::Network(NetworkFault::Partition);
 
 /// The long faults of a seed.
 #[derive(Clone, Copy, PartialEq)]
@@ -49,7 +50,11 @@ impl Style {
 pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System, style: Option<Style>) {
     let Some(style) = style.filter(|_| !system.is_engine()) else { return };
     let is_aimed = style == Style::Interruptions && system.has_model();
-    let kinds = kinds(plan, scenario, is_aimed);
+    let mut kinds = kinds(plan, scenario, is_aimed);
+    // Behind a proxy, no other kind leaves the old leader its clients.
+    if style == Style::Failover && !system.proxies().is_empty() && kinds.contains(&PARTITION) {
+        kinds = vec![PARTITION];
+    }
     let mut stream = Streams::new(plan.seed).open("plan long fault", 0, 0);
     let (others_ns, recovery_ns) = (plan.duration_ns, system.rules.recovery_ns);
     let first_ns = stream.between(others_ns / 2, others_ns);
@@ -89,6 +94,11 @@ pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System, style: 
         plan.faults.push(stopped_clock(first_ns, count * period_ns));
     }
     plan.faults.sort_by_key(|planned| (planned.at_ns, planned.id));
+}
+
+/// Returns whether a fault leaves its target connected to the proxies, as every partition does to the clients.
+pub(crate) fn spares_proxies(planned: &PlannedFault) -> bool {
+    (ID..ID + SERIES_MAX as u32).contains(&planned.id) && planned.fault == PARTITION
 }
 
 /// Stops the wall clock of the node that the first long fault strikes. A lease by that clock then seems to last.

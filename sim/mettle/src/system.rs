@@ -128,6 +128,18 @@ impl System {
         name == self.role_name(member) || name == self.label(member)
     }
 
+    /// Returns the nodes that clients connect to, if only other nodes lead.
+    pub(crate) fn proxies(&self) -> Vec<Member> {
+        let Shape::Cluster { client: Some(NewClient::Program(clients)), .. } = &self.shape else {
+            return Vec::new();
+        };
+        let can_lead =
+            |member: &Member| self.role_of(*member).is_some_and(|it| it.leader.is_some());
+        let nodes = self.members_of(clients.role.as_deref());
+        let is_behind = self.members_of(None).iter().any(can_lead) && !nodes.iter().any(can_lead);
+        if is_behind { nodes } else { Vec::new() }
+    }
+
     /// Returns the nodes of a role or a service, or all.
     pub(crate) fn members_of(&self, role: Option<&str>) -> Vec<Member> {
         let has_role = |member: &Member| role.is_none_or(|role| self.is_called(*member, role));

@@ -18,10 +18,10 @@ use mettle_world::trace::Kind;
 
 use super::Run;
 use super::state::State;
-use crate::branch;
 use crate::node::Harness as _;
 use crate::planned_actions::{action_of, name_of};
 use crate::schedule::{STEP_NS, needed_ns};
+use crate::{branch, long_fault};
 
 impl Scheduler for Run {
     type Planned = PlannedFault;
@@ -149,6 +149,10 @@ impl Run {
         }
         if !resolved.link {
             resolved.rest.extend(absent);
+        }
+        if long_fault::spares_proxies(planned) {
+            let proxies = self.system.proxies();
+            resolved.rest.retain(|member| !proxies.contains(member));
         }
         Some(resolved)
     }

@@ -66,6 +66,24 @@ fn a_fault_outlasts_a_lease() {
 }
 
 #[test(needs(PTRACE))]
+fn a_long_partition_leaves_the_leader_its_proxy() {
+    let servers = shell(
+        "[[role]]\nname = 'db'\nnodes = 2\nleader.line = 'm1 leads'",
+        "echo {name} leads; exec sleep 99",
+    );
+    let proxy = shell("[[role]]\nname = 'proxy'", "exec sleep 99");
+    for (role, sides) in [("proxy", "m1 | m2"), ("db", "m1 | m2 m3")] {
+        let answer =
+            r#"while IFS=':,' read _ id _; do sleep 1; echo "{\"id\":$id,\"ok\":null}"; done"#;
+        let client = shell(&format!("[clients]\ncount = 1\nrole = '{role}'"), answer);
+        let project = Project::new(role, "faults = ['partition']", &[&servers, &proxy, &client]);
+        project.output("run s.toml --seed 3 --report-dir out");
+        let trace = std::fs::read_to_string(project.0.join("out/trace.txt")).unwrap();
+        assert!(trace.contains(&format!("2900000000 partition begins: {sides}\n")), "{trace}");
+    }
+}
+
+#[test(needs(PTRACE))]
 fn a_client_that_cannot_start_is_a_mistake_in_the_setup() {
     let client = |script| shell("[clients]\ncount = 1", script);
     let parts = ["the client cannot start", "no module named redis"];
