@@ -128,11 +128,21 @@ fn the_invariant_sees_that_a_member_forgets_to_sync() {
 }
 
 /// The register has no leader, and refuses a request whose ballot is overtaken.
+/// No request can meet this latency. The run outlasts its fault by five election timeouts, after which that is checked.
+fn too_slow() -> mettle_sim::Simulation {
+    let strict = POWER.replace("\"6s\"", "\"15s\"") + "[service]\nlatency = \"10us\"\n";
+    let simulation = mettle_sim::scenario(&strict).system(Members { forget_to_sync: false });
+    simulation.workload(|_| PutsAndGets).seeds(0..1).shrink_for(Duration::ZERO)
+}
+
 #[test]
-fn availability_is_checked_only_on_request() {
-    let simulation = mettle_sim::scenario(POWER).system(Members { forget_to_sync: false });
-    let simulation = simulation.workload(|_| PutsAndGets).seeds(0..3).shrink_for(Duration::ZERO);
-    let failure = simulation.service_rules().find().expect("it is less available than etcd");
+fn availability_is_not_checked_by_default() {
+    too_slow().run();
+}
+
+#[test]
+fn availability_is_checked_on_request() {
+    let failure = too_slow().service_rules().find().expect("a request is too slow");
     assert!(failure.checker.starts_with("service."), "{failure}");
 }
 
