@@ -96,6 +96,12 @@ pub(crate) fn add(plan: &mut Plan, scenario: &Scenario, system: &System, style: 
     plan.faults.sort_by_key(|planned| (planned.at_ns, planned.id));
 }
 
+/// Returns until when a single long fault waits for a leader (ns). It is the purpose of its run, and an earlier fault may
+/// just have stopped a leader that is slow to return.
+pub(crate) fn awaits_leader_until(planned: &PlannedFault) -> Option<u64> {
+    (planned.id == ID && planned.start.is_none()).then(|| planned.at_ns + planned.duration_ns / 2)
+}
+
 /// Returns whether a fault leaves its target connected to the proxies, as every partition does to the clients.
 pub(crate) fn spares_proxies(planned: &PlannedFault) -> bool {
     (ID..ID + SERIES_MAX as u32).contains(&planned.id) && planned.fault == PARTITION

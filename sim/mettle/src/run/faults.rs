@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mettle_plans::inject::Scheduler;
+use mettle_plans::inject::start::Events as _;
 use mettle_plans::inject::{self, Run as _, clock, cut, disk, link, network, start};
 use mettle_plans::target::{ClusterView, ResolvedTarget};
 use mettle_reports::timeline::FaultSpan;
@@ -28,7 +29,14 @@ impl Scheduler for Run {
     type Turn = ();
 
     async fn await_start(&self, planned: PlannedFault) -> Option<PlannedFault> {
-        Some(PlannedFault { at_ns: start::due(self, &planned).await?, ..planned })
+        let mut at_ns = start::due(self, &planned).await?;
+        if let Some(deadline_ns) = long_fault::awaits_leader_until(&planned)
+            && !self.has_leader()
+        {
+            self.elected(deadline_ns).await;
+            at_ns = self.now_ns();
+        }
+        Some(PlannedFault { at_ns, ..planned })
     }
 
     async fn admit(&self, planned: &PlannedFault) -> Option<()> {
