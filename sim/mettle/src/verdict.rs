@@ -33,9 +33,6 @@ pub(crate) const CAUGHT_PANICS: &str = "caught panics";
 pub(crate) const BUGGIFIED: &str = "buggified";
 /// The calls that no fault would have excused. It is present if a sweep needs some.
 pub(crate) const STEADY_CALLS: &str = "steady calls";
-/// The runs of a suite that passed before or after the faults, that passed during them, and whose failure one excused.
-pub(crate) const SUITE_RUNS: [&str; 3] =
-    ["suite passed without faults", "suite passed", "suite excused"];
 /// Precedes something that the test asks for, for the number of times that it worked.
 pub(crate) const REQUESTED: &str = "worked: ";
 /// Precedes a key that a node has published.

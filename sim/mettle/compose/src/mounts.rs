@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::keys::unsupported;
-use crate::service::ServiceReader;
+use crate::reader::ServiceReader;
 use crate::yaml::{entries, flag, items, optional, text};
 
 #[derive(Clone, Debug, PartialEq, Eq)]

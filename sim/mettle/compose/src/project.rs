@@ -9,8 +9,8 @@ use crate::documents::{Loader, usual_env_file, with_env_files};
 use crate::interpolate::Scope;
 use crate::keys;
 use crate::long_syntax::absolute;
-use crate::reader::{Reader, Variables};
-use crate::service::{Dependency, Service, ServiceReader};
+use crate::reader::{Reader, ServiceReader, Variables};
+use crate::service::{Dependency, Service};
 use crate::yaml::{self, entries, items, optional, text};
 
 /// The names under which Compose looks for its file, and then for an override, in its order.

@@ -27,6 +27,15 @@ pub(crate) struct Reader {
     pub(crate) unset: BTreeSet<String>,
 }
 
+/// What is needed to read the keys of a service.
+pub(crate) struct ServiceReader<'a> {
+    pub(crate) project: &'a str,
+    /// The merged files.
+    pub(crate) document: &'a serde_json::Value,
+    pub(crate) variables: &'a Variables,
+    pub(crate) reader: &'a mut Reader,
+}
+
 impl Reader {
     pub(crate) fn new(directory: &Path) -> Reader {
         let (inputs, unset) = Default::default();

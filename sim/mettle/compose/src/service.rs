@@ -7,7 +7,7 @@ use mettle_scenarios::system::{Condition, HealthCheck, Restart};
 use serde_json::Value;
 
 use crate::mounts::Mount;
-use crate::reader::{Reader, Variables};
+use crate::reader::{ServiceReader, Variables};
 use crate::yaml::{entries, flag, items, optional, text};
 use crate::{env_file, words};
 
@@ -54,14 +54,6 @@ pub struct Service {
 pub(crate) struct Dependency {
     pub(crate) condition: Condition,
     pub(crate) is_required: bool,
-}
-
-pub(crate) struct ServiceReader<'a> {
-    pub(crate) project: &'a str,
-    /// The merged files.
-    pub(crate) document: &'a Value,
-    pub(crate) variables: &'a Variables,
-    pub(crate) reader: &'a mut Reader,
 }
 
 fn command(fields: &Value, key: &str) -> Result<Option<Vec<String>>, String> {

@@ -83,6 +83,7 @@ pub(crate) use programs::stuck;
 use setup::Timetable;
 pub(crate) use state::State;
 pub(crate) use still::Still;
+pub(crate) use suites::SUITE_RUNS;
 
 /// The real time for which simulated time may stand still.
 const STALL_TIMEOUT: Duration = Duration::from_secs(20);

@@ -8,13 +8,16 @@ use super::errors::DISTURBED;
 use super::{Run, State};
 use crate::rules::{NO_ERROR, SCRIPT};
 use crate::script::Harness as _;
-use crate::verdict::SUITE_RUNS;
 
 /// The shortest pause between two runs of a suite (ns).
 const PAUSE_NS: u64 = SECOND / 10;
 /// The most times that a suite starts during the faults. Computation takes no simulated time, so a short suite would
 /// otherwise start hundreds of times.
 const STARTS_MAX: u64 = 32;
+
+/// The runs of a suite that passed before or after the faults, that passed during them, and whose failure one excused.
+pub(crate) const SUITE_RUNS: [&str; 3] =
+    ["suite passed without faults", "suite passed", "suite excused"];
 
 /// The indexes of [`SUITE_RUNS`].
 #[derive(Clone, Copy)]

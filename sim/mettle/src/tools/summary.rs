@@ -19,9 +19,10 @@ use super::runner::{Plans, Runner};
 use super::{Problem, Test};
 use crate::portfolio;
 use crate::rules::{GRACEFUL_STOP, OWN_CHECKS};
+use crate::run::SUITE_RUNS;
 use crate::verdict::{
     ASSERTION, BUGGIFIED, BYTES_SENT, CAUGHT_PANICS, ERRORS, HOLDS, PUBLISHED, REQUESTED, RESTARTS,
-    STEADY_CALLS, SUITE_RUNS, SYNCS, THREAD_SWITCHES, WAIVED,
+    STEADY_CALLS, SYNCS, THREAD_SWITCHES, WAIVED,
 };
 use crate::{promises, scenario};
 
