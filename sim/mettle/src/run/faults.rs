@@ -34,6 +34,8 @@ impl Scheduler for Run {
             && !self.has_leader()
         {
             self.elected(deadline_ns).await;
+            // Its followers need time to catch up, or none could take over.
+            self.sleep_until(self.now_ns().midpoint(deadline_ns)).await;
             at_ns = self.now_ns();
         }
         Some(PlannedFault { at_ns, ..planned })
