@@ -66,6 +66,17 @@ fn a_fault_outlasts_a_lease() {
 }
 
 #[test(needs(PTRACE))]
+fn a_partition_that_blocks_only_new_connections_has_an_effect() {
+    let cut = "[[fault]]\nkind = 'partition'\nat = '100ms'\nfor = '700ms'";
+    let dials = "while sleep 0.2; do bash -c ': </dev/tcp/m1/1' 2>/dev/null; done";
+    for (name, script, code) in [("dialling", dials, 0), ("silent", "exec sleep 99", 3)] {
+        let nodes = shell("[[role]]\nnodes = 2", script);
+        let project = Project::new(name, "", &[&nodes, PASSES, cut]);
+        project.prints("sweep s.toml --seeds 0 --no-coverage", code, &[]);
+    }
+}
+
+#[test(needs(PTRACE))]
 fn a_long_partition_leaves_the_leader_its_proxy() {
     let servers = shell(
         "[[role]]\nname = 'db'\nnodes = 2\nleader.line = 'm1 leads'",
