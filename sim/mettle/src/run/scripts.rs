@@ -164,7 +164,9 @@ impl Run {
         );
         // `allow_hangs` does not apply, because the rest of the script would go unchecked.
         state.findings.push(violation(NO_HANG, self.world.now_ns(), None, reason));
-        state.suspect_all((!self.system.is_engine()).then(|| host(index)));
+        let own = (!self.system.is_engine()).then(|| host(index));
+        state.quoted = own.or(state.quoted);
+        state.suspect_all(own);
     }
 }
 

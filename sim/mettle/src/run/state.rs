@@ -30,7 +30,7 @@ use super::test_commands::TestCommands;
 use super::triggers::Trap;
 use crate::known;
 use crate::node::Harness;
-use crate::rules::{CONVERGE, NO_EXIT, NO_PANIC, Rules, SETUP, violation};
+use crate::rules::{CONVERGE, NO_EXIT, NO_HANG, NO_PANIC, Rules, SETUP, violation};
 use crate::stacks::Stacks;
 use crate::system::System;
 
@@ -146,7 +146,7 @@ impl State {
     /// Returns whether the run's first finding is that the system has not got past its start.
     pub(crate) fn has_failed_to_start(&self, system: &System) -> bool {
         let checks: &[&str] = match self.origin_ns {
-            None => &[SETUP, NO_EXIT, NO_PANIC],
+            None => &[SETUP, NO_EXIT, NO_HANG, NO_PANIC],
             Some(_) if system.has_model() && !self.service.has_served() => {
                 &[NO_EXIT, NO_PANIC, CONVERGE]
             }

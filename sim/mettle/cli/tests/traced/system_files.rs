@@ -220,6 +220,8 @@ fn a_node_that_cannot_start_or_is_never_ready_is_a_mistake_in_the_setup() {
     run("exit", &[&shell("[[role]]", "echo oops; exit 1")], 4, &["code 1", "oops"]);
     let silent = shell("[[role]]\nready.port = 80", "echo oops; sleep 99");
     run("unready", &[&silent], 4, &["m1 is not ready", "port 80", "oops"]);
+    let stuck = shell("[[script]]\nphase = 'setup'", "echo oops >&2; sleep 999");
+    run("stuck-setup", &[IDLE, &stuck], 4, &["the setup does not end", "oops"]);
 }
 
 #[test(needs(PTRACE))]
