@@ -127,7 +127,6 @@ impl Core {
             self.on_pre_vote_granted(from);
             self.yield_election(from, last_index, last_term);
         } else {
-            self.arbiter.is_needed |= is_free;
             self.send(from, MessageBody::PreVoteResponse { granted: false });
         }
     }

@@ -34,6 +34,11 @@ impl Core {
         if let MessageBody::Snapshot { mark } = message.body {
             return self.install(message.from, message.term, mark);
         }
+        if let MessageBody::PreVote { last_index, last_term } = message.body {
+            // The term does not matter: a member that has been down learns it only from the refusal.
+            self.arbiter.is_needed |=
+                !self.is_leader_alive() && !self.log.is_covered_by(last_index, last_term);
+        }
         if message.term < self.term {
             return self.respond_to_stale_term(&message);
         }

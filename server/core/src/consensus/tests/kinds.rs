@@ -119,6 +119,20 @@ fn an_arbiter_leads_only_to_bring_a_data_member_up_to_date() {
 }
 
 #[test]
+fn a_leaderless_arbiter_stops_deferring_at_the_first_pre_vote_of_a_shorter_log() {
+    let mut cluster = with_lagging_member();
+    let term = cluster.core(3).status().term;
+    let shorter = MessageBody::PreVote { last_index: 0, last_term: 0 };
+    let pre_vote = super::cluster::message(2, 3, term, shorter);
+    cluster.core(3).step(pre_vote.clone());
+    assert_ne!(cluster.core(3).deferral_ticks(), 0, "its leader is alive");
+    cluster.member(1).crash();
+    cluster.pass(ELECTION_TIMEOUT_TICKS);
+    cluster.core(3).step(pre_vote);
+    assert_eq!(cluster.core(3).deferral_ticks(), 0);
+}
+
+#[test]
 fn an_arbiter_leaves_the_election_to_a_data_member_that_is_up_to_date() {
     for seed in 0..20 {
         let mut cluster = Cluster::new(&Setup { seed, ..Setup::default() });
