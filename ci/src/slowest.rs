@@ -27,7 +27,9 @@ struct Program {
 pub(crate) fn run(root: &Path, count: usize) -> Result<(), String> {
     let built = cargo::output(root, &["test", "--no-run", "--message-format", "json"]);
     // Otherwise the first test that needs the simulator would pay for its build.
-    let built = built.filter(|_| cargo::output(root, &["sim", "list"]).is_some());
+    let mut simulator = cargo::cargo(root);
+    simulator.args(["sim", "list"]).env_remove("RUSTC_WORKSPACE_WRAPPER").stdout(Stdio::null());
+    let built = built.filter(|_| simulator.status().is_ok_and(|it| it.success()));
     let programs = programs(&built.ok_or("the build failed")?);
     let tests = programs.iter().flat_map(|it| it.tests().into_iter().map(move |name| (it, name)));
     let (queue, times) = (Mutex::new(tests), Mutex::new(Vec::new()));
@@ -81,6 +83,7 @@ impl Program {
         let mut shell = Command::new("sh");
         shell.args(["-c", TIMED]).arg(&self.path).arg(name).stdin(Stdio::null());
         shell.current_dir(&self.package).env("CARGO_MANIFEST_DIR", &self.package);
+        shell.env("CARGO", env!("CARGO"));
         let output = shell.output().ok();
         let seconds = output.as_ref().map(|it| total_seconds(&String::from_utf8_lossy(&it.stdout)));
         let mark = if output.is_some_and(|it| it.status.success()) { "" } else { " (FAILED)" };

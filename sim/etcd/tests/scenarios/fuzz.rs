@@ -10,7 +10,8 @@ use serde_json::Value;
 
 use super::simulated::{describe, output, root, simulator};
 
-const RUNS: u64 = 100;
+/// About a CPU-minute. Revise it when the portfolio's runs get dearer or cheaper.
+const RUNS: u64 = 40;
 
 /// The tests that share the runs.
 const SHARDS: u64 = 4;

@@ -73,8 +73,7 @@ fn a_process_that_is_killed_at_a_breakpoint_does_nothing_more() {
     assert_eq!(world.distinct_lines(HOST, SECOND), "");
 }
 
-#[test(needs(PTRACE, ETCD, ETCDCTL))]
-#[ignore = "slow: `cargo ci all` runs it"]
+#[test(needs(PTRACE, ETCD, ETCDCTL), slow)]
 fn a_stripped_go_program_stops_at_a_method() {
     let world = &mut World::new(1);
     start_cluster(world);

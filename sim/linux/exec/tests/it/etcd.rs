@@ -54,8 +54,7 @@ fn put_crash_and_stop(seed: u64) -> u128 {
     world.trace.hash()
 }
 
-#[test(needs(PTRACE, ETCD, ETCDCTL))]
-#[ignore = "slow: `cargo ci all` runs it"]
+#[test(needs(PTRACE, ETCD, ETCDCTL), slow)]
 fn puts_survive_a_kill_and_a_power_loss_and_the_run_repeats() {
     assert_eq!(put_crash_and_stop(1), put_crash_and_stop(1));
 }

@@ -34,7 +34,7 @@ fn listed<'a>(page: &'a str, title: &str) -> &'a str {
     page.split_once(title).and_then(|(_, rest)| rest.split("</details>").next()).unwrap_or_default()
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_sweep_says_what_it_has_reached_and_changes_no_run() {
     let project = steps("coverage", "sound", STEPS);
     let parts =
@@ -73,7 +73,7 @@ fn feedback_finds_a_bug_behind_four_steps_that_the_seeds_alone_miss() {
     project.prints(repro.strip_prefix("mettle ").unwrap(), 1, &["the process aborted"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_program_that_checks_its_own_code_is_not_blamed_for_the_breakpoints() {
     let check = "assert(*(volatile unsigned char *)never_called != 0xcc);\n    file = open(";
     let project = steps("self-check", "sound", &STEPS.replace("file = open(", check));

@@ -39,7 +39,7 @@ fn page(project: &Project) -> String {
     std::fs::read_to_string(project.0.join("results/index.html")).unwrap()
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn a_matrix_passes_only_if_every_shard_has() {
     let project = Project::new("matrix", "faults = []", &[IDLE, SCRIPT]);
     run(&project, ACTION, &["merge"], &[], 4);
@@ -57,7 +57,7 @@ fn a_matrix_passes_only_if_every_shard_has() {
     assert_has(&page(&project), &["<title>pass", "in 4 runs"]);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn the_pods_of_a_job_merge_their_failures_into_one_page() {
     let project = Project::new("job", "faults = []", &[IDLE, &SCRIPT.replace("true", "false")]);
     for index in ["1", "0"] {

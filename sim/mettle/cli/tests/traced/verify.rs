@@ -23,7 +23,7 @@ fn failed(name: &str) -> Project {
     project
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn an_unchanged_program_still_fails_and_its_rate_is_recorded() {
     let project = failed("unfixed");
     let parts = ["STILL FAILING: ", BEFORE, "seed 0 fails", "plan.json --seed 0"];

@@ -124,7 +124,7 @@ fn asynchronous_io_is_as_on_linux() {
     compare(aio::GUESTS);
 }
 
-#[test(needs(PTRACE))]
+#[test(needs(PTRACE), slow)]
 fn the_calls_of_entry_points_are_as_on_linux() {
     compare(containers::GUESTS);
 }
