@@ -1,4 +1,4 @@
-# Three members under etcd-operator. See docs/kubernetes.md.
+# Three members under etcd-operator. See docs/mettled/kubernetes.md.
 apiVersion: operator.etcd.io/v1alpha1
 kind: EtcdCluster
 metadata:

@@ -1,4 +1,4 @@
-# Three members without an operator. See docs/kubernetes.md.
+# Three members without an operator. See docs/mettled/kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata:

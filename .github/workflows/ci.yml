@@ -1,4 +1,4 @@
-# The lints and `cargo test`; see docs/testing.md.
+# The lints and `cargo test`; see docs/contributing/testing.md.
 name: ci
 on:
   push:

@@ -1,4 +1,4 @@
-# A sharded nightly run; see docs/nightly.md.
+# A sharded nightly run; see docs/contributing/nightly.md.
 name: nightly
 on:
   schedule:

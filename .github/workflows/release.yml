@@ -1,4 +1,4 @@
-# Attaches the archive to the release of a tag; see docs/install.md.
+# Attaches the archive to the release of a tag; see docs/start.md.
 name: release
 on:
   push:

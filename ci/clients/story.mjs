@@ -1,4 +1,4 @@
-// Exercises mettled with the etcd3 client of npm. See docs/testing.md.
+// Exercises mettled with the etcd3 client of npm. See docs/contributing/testing.md.
 
 import assert from 'node:assert/strict';
 import { createRequire } from 'node:module';

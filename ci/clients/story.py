@@ -1,4 +1,4 @@
-"""Exercises mettled with the etcd3 client of PyPI. See docs/testing.md."""
+"""Exercises mettled with the etcd3 client of PyPI. See docs/contributing/testing.md."""
 
 import os
 import time

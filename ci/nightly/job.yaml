@@ -1,5 +1,5 @@
 # A sharded nightly run: each pod sweeps the shard of the seeds that its completion index selects.
-# Start it with `kubectl create -f ci/nightly/job.yaml`. Requires Kubernetes 1.31 or later; see docs/nightly.md.
+# Start it with `kubectl create -f ci/nightly/job.yaml`. Requires Kubernetes 1.31 or later; see docs/contributing/nightly.md.
 apiVersion: batch/v1
 kind: Job
 metadata:

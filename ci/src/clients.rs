@@ -10,7 +10,7 @@ use anstream::{eprintln, println};
 /// How long the server may take to start listening.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Installs the libraries if needed, and runs each one's test script. See `docs/testing.md`.
+/// Installs the libraries if needed, and runs each one's test script. See `docs/contributing/testing.md`.
 pub(crate) fn run(root: &Path, server: &Path) -> bool {
     let (scripts, work) = (root.join("ci/clients"), root.join("target/clients"));
     if let Err(why) = fetch(&scripts, &work) {

@@ -75,7 +75,7 @@ pub(crate) fn check(root: &Path) -> bool {
     ]
     .map(|scenario| succeeds(&mut sweep(root, scenario, &fixed, "1..4")));
     bugs.iter().chain(&documented).all(|it| *it)
-        & readme_example(root, &old)
+        & manual_example(root, &old)
         & RELEASES.iter().fold(true, |passed, commit| passed & production_server(root, commit))
 }
 
@@ -117,10 +117,10 @@ fn current_etcd(root: &Path) -> Option<PathBuf> {
         .map(|files| files.join("usr/bin/etcd"))
 }
 
-/// Runs the README's commands on `etcd`, because this machine's own package may have the fix.
-fn readme_example(root: &Path, etcd: &Path) -> bool {
-    let readme = std::fs::read_to_string(root.join("README.md")).unwrap_or_default();
-    let section = readme.split("\n## ").find(|it| it.contains(DEBIAN_ETCD)).unwrap_or_default();
+/// Runs the manual's commands on `etcd`, because this machine's own package may have the fix.
+fn manual_example(root: &Path, etcd: &Path) -> bool {
+    let page = std::fs::read_to_string(root.join("docs/etcd.md")).unwrap_or_default();
+    let section = page.split("\n## ").find(|it| it.contains(DEBIAN_ETCD)).unwrap_or_default();
     let examples = transcript::examples(section);
     // A report of another release would give the new one another name.
     for report in section.split_whitespace().filter(|it| it.starts_with("target/simulations/etcd-"))

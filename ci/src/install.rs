@@ -112,8 +112,7 @@ mod tests {
 
     #[test]
     fn the_manual_has_the_install_lines_that_are_tested() {
-        let page =
-            std::fs::read_to_string(crate::workspace_root().join("docs/install.md")).unwrap();
+        let page = std::fs::read_to_string(crate::workspace_root().join("docs/start.md")).unwrap();
         for (package, flags) in PACKAGES {
             let flags = flags.map_or_else(String::new, |flags| format!("RUSTFLAGS=\"{flags}\" "));
             let line = format!("\n{flags}cargo install --locked --git $REPO {package}");

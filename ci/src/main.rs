@@ -67,7 +67,7 @@ enum CiCommand {
         #[arg(long, value_name = "A..B")]
         seeds: Option<String>,
     },
-    /// Run saved plans, real processes, planted bugs and fresh seeds for a given time; see docs/nightly.md
+    /// Run saved plans, real processes, planted bugs and fresh seeds for a given time; see docs/contributing/nightly.md
     Nightly(nightly::NightlyArgs),
     /// Combine the shards of a nightly run into one page and one test report
     NightlyMerge(nightly::merge::MergeArgs),
@@ -90,13 +90,13 @@ enum CiCommand {
         /// The commit to measure [default: the working tree]
         commit: Option<String>,
     },
-    /// Test client libraries from crates.io, PyPI and npm against a server; see docs/testing.md
+    /// Test client libraries from crates.io, PyPI and npm against a server; see docs/contributing/testing.md
     Clients {
         /// The server binary: `mettled` or `etcd`
         #[arg(long, value_name = "PATH", default_value = "target/release/mettled")]
         server: PathBuf,
     },
-    /// Fuzz the input handling of the checker and the server; see docs/testing.md
+    /// Fuzz the input handling of the checker and the server; see docs/contributing/testing.md
     Fuzz(fuzz::FuzzArgs),
     /// Test the crates in `examples`, which use the simulator as a library
     Example,
@@ -187,7 +187,7 @@ mod tests {
 
     #[test]
     fn every_command_of_the_guides_can_be_typed() {
-        let guides = ["README.md", "docs/testing.md", "docs/nightly.md"]
+        let guides = ["README.md", "docs/contributing/testing.md", "docs/contributing/nightly.md"]
             .map(|guide| std::fs::read_to_string(workspace_root().join(guide)).unwrap());
         let all: Vec<&str> = guides.iter().flat_map(|it| it.lines()).flat_map(commands).collect();
         assert!(all.len() >= 15 && all.contains(&"all"), "{all:?}");
@@ -201,7 +201,8 @@ mod tests {
 
     #[test]
     fn the_manual_lists_every_part() {
-        let manual = std::fs::read_to_string(workspace_root().join("docs/testing.md")).unwrap();
+        let manual =
+            std::fs::read_to_string(workspace_root().join("docs/contributing/testing.md")).unwrap();
         for part in <Part as clap::ValueEnum>::value_variants() {
             assert!(manual.contains(&format!("\n| `{}` |", part.name())), "{part:?}");
         }

@@ -1,4 +1,4 @@
-// Lets Kubernetes' storage tests talk to the program that SUITE_SERVER names. See docs/testing.md.
+// Lets Kubernetes' storage tests talk to the program that SUITE_SERVER names. See docs/contributing/testing.md.
 package testserver
 
 import (

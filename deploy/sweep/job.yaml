@@ -1,4 +1,4 @@
-# Sweeps a system file with one pod for each shard. Requires Kubernetes 1.31 or later; see docs/sweeps.md.
+# Sweeps a system file with one pod for each shard. Requires Kubernetes 1.31 or later; see docs/ci.md.
 apiVersion: batch/v1
 kind: Job
 metadata:

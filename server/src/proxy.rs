@@ -3,7 +3,7 @@
 //! Serializable reads (`kv`) and watches (`watch`) are served from the cache, once the cluster has confirmed that the
 //! caller may read the keys (`permission`). Everything else is forwarded with the caller's credentials (`forward`), and
 //! so is any request that the cache cannot serve at the moment. `budget` and `stall` keep one client from harming
-//! another. `docs/proxy.md` is the manual.
+//! another. `docs/mettled/proxy.md` is the manual.
 
 mod budget;
 mod caller;

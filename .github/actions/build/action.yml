@@ -1,4 +1,4 @@
-# See docs/github-action.md.
+# See docs/ci.md.
 name: Mettle build
 description: Builds `mettle` once for all shards of a sweep, which can be merged only if they ran the same executable.
 runs:

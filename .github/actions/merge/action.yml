@@ -1,4 +1,4 @@
-# See docs/github-action.md.
+# See docs/ci.md.
 name: Mettle merge
 description: Merges the shards of a sweep into one page, and keeps the trend between nights. Fails unless every shard has passed.
 inputs:

@@ -1,4 +1,4 @@
-# See docs/github-action.md.
+# See docs/ci.md.
 name: Mettle sweep
 description: Sweeps a system file with fresh seeds, keeps the trend between nights, and attaches the reports.
 inputs:

@@ -12,7 +12,7 @@ const HEAD: &str = "\
 
 <!-- Generated from checker/excuses/src/table/: UPDATE_EXPECT=1 cargo test -p mettle-excuses -->
 
-An *excuse* lets a [check](../guarantees.md) accept a failure because of a fault, or of a server's known deviation. It covers
+An *excuse* lets a [check](guarantees.md) accept a failure because of a fault, or of a server's known deviation. It covers
 only the members, the interval and the errors in its row. An error is the id of a check, or part of a message.
 
 A *use* is a failure that was accepted, or a case that was skipped. A verdict counts them on its line `excused`, and as

@@ -16,11 +16,14 @@ struct Page {
     text: String,
 }
 
-/// Reads the README and the top-level pages of the checkout at `root`.
+/// Reads the README and the guides of the checkout at `root`.
 fn pages(root: &Path) -> io::Result<Vec<Page>> {
     let mut paths = vec![root.join("README.md")];
-    for entry in fs::read_dir(root.join("docs"))? {
-        paths.push(entry?.path());
+    for directory in ["docs", "docs/mettled", "docs/contributing"].map(|it| root.join(it)) {
+        // An earlier release may lack one.
+        for entry in fs::read_dir(directory).into_iter().flatten() {
+            paths.push(entry?.path());
+        }
     }
     paths.retain(|path| path.extension().is_some_and(|it| it == "md"));
     paths.sort();

@@ -12,7 +12,7 @@ use crate::{cargo, tidy};
 const EXAMPLES: &str = "sim/examples";
 
 /// The texts in the last release's examples that differ today, each with its replacement. Unless a comment says
-/// otherwise, each is a step of `docs/upgrading.md`.
+/// otherwise, each is a step of `CHANGELOG.md`.
 const STEPS: &[(&str, &str)] = &[
     // The call still works, and tests make it. The copies of the blocks rely on the default.
     (".isolated()", ""),

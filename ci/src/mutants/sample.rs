@@ -14,7 +14,7 @@ const SIZE: u16 = 100;
 const SEED: &str = "1";
 
 const HEAD: &str = "\
-# The fixed sample of `cargo ci mutants`; see docs/testing.md. Only `--renew` adds or replaces entries.
+# The fixed sample of `cargo ci mutants`; see docs/contributing/testing.md. Only `--renew` adds or replaces entries.
 # A survivor gets a `label` (\"harmful\", \"cost only\" or \"equivalent\") and a `reason`. They are model-labelled.
 ";
 

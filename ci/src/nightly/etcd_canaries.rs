@@ -38,7 +38,7 @@ pub(super) fn run(
 fn bugs(release: &str) -> Vec<Canary> {
     let canary = |entry: &toml::Value| {
         let text = |key| Some(entry.get(key)?.as_str()?.to_owned());
-        let wrong = text("link").unwrap_or_else(|| "see docs/etcd.md".to_owned());
+        let wrong = text("link").unwrap_or_else(|| "see docs/findings.md".to_owned());
         Some(Canary { bug: text("name")?, wrong, scenario: text("scenario")?, ..Canary::default() })
     };
     known_entries(release).iter().filter_map(canary).collect()

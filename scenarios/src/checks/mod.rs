@@ -1,4 +1,4 @@
-//! The registry of the checks that run during a simulation. `docs/guarantees.md` is generated from it.
+//! The registry of the checks that run during a simulation. `docs/reference/guarantees.md` is generated from it.
 //!
 //! Each check is declared once, with its description, its id and its kind of violation. The declaration also defines a
 //! constant, which the harness uses to count the check's cases and to report violations. A new check is

@@ -80,7 +80,7 @@ the commit until the conflicting request is sent. The conflicts `policy`, `lock`
 ";
 
 const MAINTENANCE: &str = "These actions combine with all faults and workloads. One that may lose writes starts a new \
-[epoch](../simulator.md#epochs).\n\n";
+[epoch](../contributing/simulating-mettled.md#epochs).\n\n";
 
 const TABLE: &str = "\
 | fault | description | parameters and defaults | default target | default duration | counts as effective if |

@@ -1,4 +1,4 @@
-//! System files: scenarios that also say which programs run. `docs/any-program.md` describes their keys.
+//! System files: scenarios that also say which programs run. `docs/reference/system-files.md` describes their keys.
 
 mod action;
 mod clients;

@@ -33,7 +33,7 @@ The first letter of an id gives the bug's origin:
 if no seed catches the bug, if an unlisted check reports it first, or if those seeds also fail without the bug. A bug
 whose scenario is a regression plan is searched for only with `--scenario`.
 
-Each bug has either a [saved plan](../testing.md#saved-plans) that catches it, or a test of its fix, named in its row. For
+Each bug has either a [saved plan](../contributing/testing.md#saved-plans) that catches it, or a test of its fix, named in its row. For
 the latter, no run is known to catch the bug, and the checks are only expected to. `cargo sim planted --starts 3`
 measures how many random runs it takes to catch each bug.
 
@@ -104,7 +104,7 @@ fn the_servers_table_of_planted_bugs_is_current() {
 }
 
 #[test]
-fn the_readme_counts_the_bugs_that_the_simulator_found() {
+fn the_findings_count_the_bugs_that_the_simulator_found() {
     let table: Table = toml::from_str(include_str!("../regressions.toml")).unwrap();
     let is_simulated = |it: &&Regression| {
         let source = format!("{} {}", it.found_by, it.origin);
@@ -112,8 +112,8 @@ fn the_readme_counts_the_bugs_that_the_simulator_found() {
     };
     let claim =
         format!("[{} bugs in `mettled`]", table.regression.iter().filter(is_simulated).count());
-    let readme = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md"));
-    assert!(readme.unwrap().contains(&claim), "{claim}");
+    let page = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/findings.md"));
+    assert!(page.unwrap().contains(&claim), "{claim}");
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! - [`Cache`] mirrors a key range, and serves reads and watches from memory.
 //! - [`Informer`], [`WorkQueue`] and [`Leadership`] are the parts of a controller.
 //!
-//! `examples/controller.rs` uses them all, and `docs/client.md` in the repository is the manual.
+//! `examples/controller.rs` uses them all, and `docs/mettled/client.md` in the repository is the manual.
 
 /// Returns whether a planted bug is enabled. Always `false` outside the simulator.
 macro_rules! planted {

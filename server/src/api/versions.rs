@@ -1,7 +1,7 @@
 //! The versions that a member reports, and the `Downgrade` RPC that changes them (`docs/design/storage.md`).
 //!
 //! # Source
-//! etcd 3.6 `etcdserver/version/manager.go` and `v3_server.go`. `docs/compatibility.md` lists the differences.
+//! etcd 3.6 `etcdserver/version/manager.go` and `v3_server.go`. `docs/mettled/compatibility.md` lists the differences.
 
 use mettle_api::etcdserverpb::downgrade_request::DowngradeAction;
 use mettle_api::{Call, etcdserverpb as pb};

@@ -154,12 +154,12 @@ mod tests {
     /// Run with `UPDATE_EXPECT=1` to regenerate the section.
     #[test]
     fn the_page_lists_every_flag_that_is_not_acted_on() {
-        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/compatibility.md");
+        let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/mettled/compatibility.md");
         let page = std::fs::read_to_string(page).unwrap();
         let (head, rest) = page.split_once("## Flags").unwrap();
         let others = &rest[rest.find("\n## ").unwrap()..];
         let page = [head, &section::flags(), others].concat();
-        expect_test::expect_file!["../../../docs/compatibility.md"].assert_eq(&page);
+        expect_test::expect_file!["../../../docs/mettled/compatibility.md"].assert_eq(&page);
     }
 
     #[test]

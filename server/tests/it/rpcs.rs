@@ -1,4 +1,4 @@
-//! Checks the RPC table in `docs/compatibility.md`. The proto files list the RPCs, and a running member shows which are
+//! Checks the RPC table in `docs/mettled/compatibility.md`. The proto files list the RPCs, and a running member shows which are
 //! implemented. `UPDATE_EXPECT=1 cargo test -p mettle-server --test it rpcs` regenerates the table.
 
 use std::fmt::Write as _;
@@ -59,7 +59,7 @@ async fn table(to: SocketAddr) -> String {
 
 fn page_has_the_table(to: SocketAddr) {
     let table = tokio::runtime::Handle::current().block_on(table(to));
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/compatibility.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/mettled/compatibility.md");
     let page = std::fs::read_to_string(&path).unwrap();
     if page.contains(&format!("\n\n{table}\n")) {
         return;
@@ -67,7 +67,7 @@ fn page_has_the_table(to: SocketAddr) {
     let is_updated = std::env::var_os("UPDATE_EXPECT").is_some();
     assert!(
         is_updated,
-        "the RPC table in docs/compatibility.md is out of date; regenerate it with UPDATE_EXPECT=1:\n{table}"
+        "the RPC table in docs/mettled/compatibility.md is out of date; regenerate it with UPDATE_EXPECT=1:\n{table}"
     );
     let (before, rest) = page.split_once(HEAD).expect("the page has no RPC table header");
     let (_, after) = rest.split_once("\n\n").expect("no blank line follows the RPC table");

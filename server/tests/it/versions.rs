@@ -1,6 +1,6 @@
 //! Tests data directories written by earlier versions. Each must either work or be rejected with a specific error.
 //!
-//! `docs/testing.md` describes the directories and how to add one.
+//! `docs/contributing/testing.md` describes the directories and how to add one.
 
 mod interrupted;
 

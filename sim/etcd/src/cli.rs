@@ -313,15 +313,8 @@ mod tests {
     #[test]
     fn every_command_in_the_guides_parses() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).unwrap();
-        let guides = [
-            "README.md",
-            "docs/simulator.md",
-            "docs/testing.md",
-            "docs/scenarios.md",
-            "docs/nightly.md",
-            "docs/known-failures.md",
-        ]
-        .map(|guide| std::fs::read_to_string(root.join(guide)).unwrap());
+        let guides = ["README.md", "docs/etcd.md", "docs/scenarios.md", "docs/debugging.md"]
+            .map(|guide| std::fs::read_to_string(root.join(guide)).unwrap());
         let lines = guides.iter().flat_map(|guide| guide.lines());
         let commands: Vec<&str> =
             lines.filter_map(|line| line.strip_prefix("$ cargo sim ")).collect();

@@ -51,7 +51,7 @@
 //! [final checks](Sim::final_check) instead. Its own code may use [`always!`], [`sometimes!`], [`probe!`] and
 //! [`buggify!`], from the crate `mettle-probes`.
 //!
-//! Requires x86-64 Linux with glibc and ptrace. `docs/any-system.md` in Mettle's repository is the manual.
+//! Requires x86-64 Linux with glibc and ptrace. `docs/rust.md` in Mettle's repository is the manual.
 
 mod action;
 mod answer;

@@ -2,7 +2,7 @@
 
 excuses! {
     /// A fault, a directed test, an exit or the operator hinders the member, its links or its clients. The checks resume
-    /// with the next [steady window](../guarantees.md#checks-of-availability).
+    /// with the next [steady window](guarantees.md#checks-of-availability).
     HINDERED_MEMBER: "hindered_member", Own, During, ["service."],
     test "sim/etcd/cluster/src/verdict/availability.rs" an_exemption_covers_only_its_member_and_its_time;
 

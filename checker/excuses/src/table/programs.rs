@@ -10,7 +10,7 @@ excuses! {
     WIPED_NODE: "wiped_node", Any, FromThenOn, ["no_error", "no_hang"],
     test "sim/mettle/tests/it/cluster_checks.rs" a_wiped_node_excuses_no_outage;
 
-    /// A cluster is starting, has a fault, or [recovers](../any-system.md#what-a-fault-explains) from a fault, an exit or
+    /// A cluster is starting, has a fault, or [recovers](../checks.md#what-a-fault-explains) from a fault, an exit or
     /// a change of leader.
     RECOVERING_CLUSTER: "recovering_cluster", Any, During, ["no_error", "no_hang"],
     test "sim/mettle/tests/it/cluster_checks.rs" an_election_may_take_seconds;
@@ -27,7 +27,7 @@ excuses! {
     DELAYED_CALL: "delayed_call", Own, During, ["no_hang"],
     test "sim/mettle/tests/it/engine_checks.rs" a_call_is_overdue;
 
-    /// Threads were [held](../any-system.md#held-threads). A time limit does not count the time for which any was, and
+    /// Threads were [held](../faults.md#held-threads). A time limit does not count the time for which any was, and
     /// no more than that.
     HELD_THREAD: "held_thread", Any, During, ["no_error", "no_hang"],
     test "sim/mettle/cli/tests/traced/holds.rs" a_hold_excuses_only_its_own_delay;

@@ -74,7 +74,7 @@ settings! {
         progress_every_ns as "progress_every": T = draw(Draw::exactly(2 * SECOND)),
         /// Whether each member has a permanent watcher of all keys, with previous values.
         evidence: bool = flag(true),
-        /// Whether authentication is on, and the [workloads](../simulator.md#workloads) for permissions and locks run
+        /// Whether authentication is on, and the [workloads](../scenarios.md#workloads) for permissions and locks run
         /// beside the others.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         access: bool = flag(false),

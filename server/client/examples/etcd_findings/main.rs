@@ -1,4 +1,4 @@
-//! Shows the findings of `docs/etcd.md` that need no fault, on a real server.
+//! Shows the findings of `docs/findings.md` that need no fault, on a real server.
 //!
 //! ```text
 //! cargo run -p mettle-client --example etcd_findings -- http://127.0.0.1:2379 [FINDING…]

@@ -2,7 +2,7 @@
 //!
 //! # Source
 //! etcd `api/membership/cluster.go`: `ValidateConfigurationChange`, `IsReadyToAddVotingMember`,
-//! `IsReadyToRemoveVotingMember`. `docs/compatibility.md` lists the differences.
+//! `IsReadyToRemoveVotingMember`. `docs/mettled/compatibility.md` lists the differences.
 
 use std::collections::{BTreeMap, BTreeSet};
 

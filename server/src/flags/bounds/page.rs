@@ -24,7 +24,7 @@ This page lists the resource limits of `mettled` and what happens when each is r
 `server/src/flags/bounds/page.rs`. Limits without a flag are constants in the source, with names that end in `_MAX`. The
 simulator picks small values for most limits, so that even a one-minute run reaches them.
 
-Every flag can also be set as an environment variable or a `--config-file` key (see [Operations](../operations.md)).
+Every flag can also be set as an environment variable or a `--config-file` key (see [Operations](../mettled/operations.md)).
 `--bound-inbox-bytes` and `--bound-ballast-bytes` must be at least `--max-request-bytes`. The ballast must also be
 at least twice `--bound-segment-bytes`.
 

@@ -1,4 +1,4 @@
-//! Generates the "Flags" section of `docs/compatibility.md`.
+//! Generates the "Flags" section of `docs/mettled/compatibility.md`.
 
 use std::fmt::Write as _;
 

@@ -1,6 +1,6 @@
 //! Tests that a cluster stays available during a rolling upgrade from, or downgrade to, an earlier `mettled`.
 //!
-//! `METTLE_EARLIER` holds the path of the earlier binary. `docs/testing.md` lists suitable builds.
+//! `METTLE_EARLIER` holds the path of the earlier binary. `docs/contributing/testing.md` lists suitable builds.
 
 use super::cluster::{Binary, Cluster, EARLIER_BUILD, wait_until};
 use super::downgrade::{downgrade, wait_for_version, write_until_recycled};

@@ -34,7 +34,7 @@ pub(super) fn target(
     if program.executables.is_none() {
         return Err(HarnessError::Endpoints {
             reason: "the built-in server is no process of its own".to_owned(),
-            remedy: "run the simulator itself under gdb, as docs/debugging.md shows".to_owned(),
+            remedy: "run the simulator itself under gdb, as docs/contributing/simulating-mettled.md shows".to_owned(),
         });
     }
     let remedy = "name one of those".to_owned();

@@ -11,9 +11,9 @@ use super::workspace::Workspace;
 /// Exit code for a violated guarantee.
 const BROKEN: i32 = 1;
 /// Heading of the example in the README.
-const EXAMPLE: &str = "## Test `mettled`";
+const EXAMPLE: &str = "## A failure, and its cause";
 
-/// Checks that each command of the README's example prints what the README quotes. The nightly guide uses the same
+/// Checks that each command of the README's example prints what the README quotes. The debugging guide uses the same
 /// report directories, so its commands run afterwards in the same test.
 pub(super) fn first_failure() -> Result<(), Failed> {
     let readme = std::fs::read_to_string(root().join("README.md"))?;
@@ -37,8 +37,8 @@ pub(super) fn first_failure() -> Result<(), Failed> {
     if !page.contains(&next) {
         return Err(format!("the HTML report does not contain `{next}`").into());
     }
-    let night = std::fs::read_to_string(root().join("docs/nightly.md"))?;
-    check_all(&typed(&night), says)
+    let guide = std::fs::read_to_string(root().join("docs/debugging.md"))?;
+    check_all(&typed(&guide), says)
 }
 
 /// Checks that the commands of the scenario guide pass. Its sweep is reduced to two seeds to save time.

@@ -34,7 +34,7 @@ const LEAST: usize = 40;
 pub(super) fn all_are_run() -> Result<(), Failed> {
     let read = |page| std::fs::read_to_string(root().join(page));
     // Only on this page is `mettle` always given a scenario, which it passes on to the simulator.
-    let simulator = read("docs/simulator.md")?;
+    let simulator = read("docs/etcd.md")?;
     let simulator =
         simulator.replace("`mettle ", "`cargo sim ").replace("$ mettle ", "$ cargo sim ");
     let manual = read("README.md")? + &simulator + &read("docs/sweeps.md")?;
@@ -87,7 +87,7 @@ fn names(words: &str) -> Vec<String> {
     flags.map(|flag| format!("{command} {flag}")).chain([command.to_owned()]).collect()
 }
 
-/// The Rust block of `docs/simulator.md`.
+/// The Rust block of `docs/etcd.md`.
 #[allow(dead_code, reason = "it is only compiled")]
 fn survives_power_loss() {
     mettle_sim::scenario("power.toml").seeds(0..200).run();

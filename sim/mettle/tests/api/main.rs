@@ -13,3 +13,4 @@ mod scripts;
 mod serving;
 mod stops;
 mod systems;
+mod tutorial;

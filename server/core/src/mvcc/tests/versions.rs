@@ -10,7 +10,7 @@ use crate::mvcc::file::{FileHeader, HEAD};
 use crate::mvcc::storage::{self, Batch};
 use crate::mvcc::{Store, StoreError, record};
 
-/// A single-chunk snapshot of an earlier release. `docs/testing.md` describes how it was made.
+/// A single-chunk snapshot of an earlier release. `docs/contributing/testing.md` describes how it was made.
 const SNAPSHOT: &[u8] = include_bytes!("../../../../tests/it/versions/65f18c7.snapshot");
 /// A member of the snapshot's cluster.
 const TAKER: Identity = Identity { cluster_id: 0x8c2f_f406_32fd_55ca, member_id: 0xb };

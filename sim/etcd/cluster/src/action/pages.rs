@@ -12,7 +12,7 @@ const EXCLUSIONS: &str = "\
 <!-- Generated from the declared needs: UPDATE_EXPECT=1 cargo test -p mettle-cluster -->
 
 This table lists what the simulator does not combine, and why. A sweep reports any other empty cell of its
-[matrix](../sweeps.md#the-matrix) as a gap.
+[matrix](../contributing/simulating-mettled.md#the-matrix) as a gap.
 
 | where | what | need or reason |
 |---|---|---|

@@ -1,4 +1,4 @@
-//! Generates `docs/guarantees.md`. `UPDATE_EXPECT=1` rewrites it.
+//! Generates `docs/reference/guarantees.md`. `UPDATE_EXPECT=1` rewrites it.
 
 mod promises;
 
@@ -16,7 +16,7 @@ const HEAD: &str = "\
 
 A failing run names one of these checks. The third column is the
 [guarantee of etcd's API](https://etcd.io/docs/v3.5/learning/api_guarantees/) that the check serves; availability and
-resource use are Mettle's own promises. The last column is a [planted bug](reference/planted-bugs.md) that the check catches.
+resource use are Mettle's own promises. The last column is a [planted bug](planted-bugs.md) that the check catches.
 
 A *case* is an occasion on which a check could have failed. `examined` in `verdict.json` counts the cases of each check, and
 a pass says nothing about a check without one.
@@ -25,12 +25,12 @@ a pass says nothing about a check without one.
 const HISTORY: &str = "\
 ## Checks of a history
 
-These use only what clients saw, so [`mettle-check`](checker.md) applies them to any etcd. They apply within each
-[epoch](simulator.md#epochs), and the `epoch` checks apply across them.";
+These use only what clients saw, so [`mettle-check`](../checker.md) applies them to any etcd. They apply within each
+[epoch](../contributing/simulating-mettled.md#epochs), and the `epoch` checks apply across them.";
 
 const ACCESS: &str = "## Authorization and locks
 
-These have cases when the [access workload](simulator.md#workloads) runs.";
+These have cases when the [access workload](../scenarios.md#workloads) runs.";
 
 const AVAILABILITY: &str = "\
 ## Checks of availability
@@ -39,7 +39,7 @@ An *exemption* suspends these checks for some members, links or clients, during 
 directed test, or the restart of a member. A *steady window* begins five election timeouts after a quorum is free of
 exemptions, and after any backlog has drained, for which it has twenty more. It covers that quorum, its read replicas, and
 the clients of a proxy or a library. Each verdict reports the share of the run outside steady windows. The limits are the keys of
-[`[service]`](reference/scenario-keys.md#service).";
+[`[service]`](scenario-keys.md#service).";
 
 const RUN_TIME: &str = "\
 ## Checks during a simulation
@@ -98,7 +98,7 @@ fn the_page_of_guarantees_is_current() {
         RUN_TIME,
         checks::all().map(|check| check.id).filter(|id| !id.starts_with("example.")),
     );
-    expect_test::expect_file!["../../../../../docs/guarantees.md"].assert_eq(&page);
+    expect_test::expect_file!["../../../../../docs/reference/guarantees.md"].assert_eq(&page);
 }
 
 #[test]

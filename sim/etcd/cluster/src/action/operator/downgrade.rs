@@ -1,4 +1,4 @@
-//! Downgrades the members one at a time, and upgrades them again (see `docs/operations.md`).
+//! Downgrades the members one at a time, and upgrades them again (see `docs/mettled/operations.md`).
 //!
 //! A simulation has only one server version, so the previous one is modelled as this one without WAL segment recycling.
 //! The real previous version rejects a WAL with recycled segments, so the operator checks the disk for them instead.

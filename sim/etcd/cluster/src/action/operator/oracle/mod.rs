@@ -1,6 +1,6 @@
 //! The operator's oracle: predicts what each member does after an action, and whether a change is accepted.
 //!
-//! It is written from `docs/operations.md`, `docs/design/recovery.md` and `docs/topologies.md`, and shares no code with
+//! It is written from `docs/mettled/operations.md`, `docs/design/recovery.md` and `docs/mettled/topologies.md`, and shares no code with
 //! the server. A prediction holds while no fault is active.
 
 #![cfg_attr(not(madsim), allow(dead_code, reason = "only simulated runs use it"))]
