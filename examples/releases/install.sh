@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the six systems under `installed/`. Run it as root, with micromamba, mmdebstrap, umoci and pip.
+# Installs the systems under `installed/`. Run it as root, with micromamba, mmdebstrap, umoci and pip.
 set -euo pipefail
 mkdir "$(dirname "$0")/installed"
 cd "$(dirname "$0")/installed"
@@ -18,8 +18,9 @@ pack() {
   rm -r layout "$1"
 }
 
-pip install --quiet --target site pika==1.5.* pymongo==4.20.* pymysql==1.2.*
+pip install --quiet --target site pika==1.5.* pymongo==4.20.* pymysql==1.2.* redis==8.2.* async-timeout==5.0.*
 conda garage garage=2.2.0
+conda kvrocks kvrocks=2.14.0
 conda mongodb mongodb=8.3.7
 conda nomad nomad=1.11.3
 
