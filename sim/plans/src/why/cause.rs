@@ -67,6 +67,15 @@ impl Cause {
         let Cause { certain_ns, before, futures, .. } = self;
         let continuations = count(*futures as usize, "reseeded continuation");
         match (certain_ns, before) {
+            // The few passes are then chance, and so is the moment.
+            (Some(_), Some(Before { at_ns: 0, failing: Some(failing) }))
+                if 2 * failing > *futures =>
+            {
+                format!(
+                    "found no useful moment: even from the start, {failing} of {continuations} without faults \
+                     failed the same way"
+                )
+            }
             (Some(certain_ns), Some(Before { at_ns, .. })) if certain_ns - at_ns > WIDE_NS => {
                 format!(
                     "became inevitable between {} and {}, when {futures} of {continuations} failed the same \
@@ -136,6 +145,15 @@ impl fmt::Display for AnalyzedFault {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failure_of_most_runs_without_faults_has_no_useful_moment() {
+        for (failing, expected) in [(6, "found no useful moment"), (1, "became inevitable at")] {
+            let (certain_ns, before) = (Some(1), Some(Before { at_ns: 0, failing: Some(failing) }));
+            let cause = Cause { certain_ns, futures: 8, before, faults: Vec::new(), not_asked: 0 };
+            assert!(cause.describe(Some(MILLISECOND)).starts_with(expected));
+        }
+    }
 
     #[test]
     fn an_imprecise_result_is_not_shown_as_an_instant() {
