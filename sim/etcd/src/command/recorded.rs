@@ -7,11 +7,12 @@ use crate::system::METTLE;
 use mettle_cluster::target::executable::{Manifest, changed_files};
 use mettle_reports::verdict::Verdict;
 use mettle_scenarios::Plan;
+use mettle_sweep::child::Cost;
 
 use super::{known, repro};
 use crate::console::warn;
 use crate::error::HarnessError;
-use crate::parent::{self, Program, RunJob};
+use crate::parent::{self, FaultActivation, Judged, Program, RunJob};
 
 pub(super) const SAME: &str = "the same as recorded, with the same hash and verdict";
 
@@ -82,6 +83,20 @@ pub(super) fn require_server(plan: &Path, program: Program) -> Result<(), Harnes
     })
 }
 
+/// A whole run of a plan. It can take many CPU-seconds, so a command passes it on instead of repeating it.
+pub(super) struct FullRun {
+    pub(super) verdict: Verdict,
+    pub(super) strikes: Vec<FaultActivation>,
+    pub(super) cost: Cost,
+}
+
+impl FullRun {
+    pub(super) fn of(plan: &Plan, program: Program) -> Result<FullRun, HarnessError> {
+        let (judged, cost) = parent::run_judged(&RunJob::by(program, plan.clone()));
+        judged.map(|Judged { verdict, strikes, .. }| FullRun { verdict, strikes, cost })
+    }
+}
+
 /// Reruns a report's plan and compares the result with the recorded verdict. `path` is the report directory or its
 /// `plan.json`. A standalone plan is accepted unchecked, and so is an edited `plan.json` that is named directly.
 pub(super) fn reproduce(
@@ -89,13 +104,13 @@ pub(super) fn reproduce(
     plan: &Plan,
     force: bool,
     program: Program,
-) -> Result<(), HarnessError> {
-    let Some(report) = report_at(path) else { return Ok(()) };
+) -> Result<Option<FullRun>, HarnessError> {
+    let Some(report) = report_at(path) else { return Ok(None) };
     let recorded = verdict(report)?;
-    let now = parent::run(&RunJob::by(program, plan.clone())).verdict?;
-    match compare(report, &recorded, &now, force) {
-        Err(HarnessError::OtherPlan { .. }) if report != path => Ok(()),
-        compared => compared.map(drop),
+    let now = FullRun::of(plan, program)?;
+    match compare(report, &recorded, &now.verdict, force) {
+        Err(HarnessError::OtherPlan { .. }) if report != path => Ok(Some(now)),
+        compared => compared.map(|_| Some(now)),
     }
 }
 

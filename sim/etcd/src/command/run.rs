@@ -90,7 +90,7 @@ fn finish(mut job: RunJob, report: &Path, repro: &str, args: &RunArgs) -> Result
     if matches!(verdict.verdict, Status::Broken | Status::NoConvergence)
         && let Some(time) = args.flags.begin_shrinking()
     {
-        match shrink::quietly(report, None, pool::cores(), time, job.program) {
+        match shrink::quietly(report, None, None, pool::cores(), time, job.program) {
             Ok(shrunk) => console.verdict(&shrunk.view),
             // Shrinking is best effort, and must not change the exit code.
             Err(error) => console::warn(&format!("not shrunk: {error}")),

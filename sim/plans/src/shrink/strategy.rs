@@ -139,6 +139,7 @@ pub fn shrink(search: &mut Search<'_>, bucket: &Bucket) -> Result<(), Stop> {
         isolate(search)?;
     }
     if Faults.count(&search.smallest) > MANY_FAULTS {
+        search.take(1, |from, _| without_distant_traffic(from))?;
         simplify(search)?;
     }
     let is_shorter = search.take(1, |from, _| recent(from, u64::MAX))?.is_some();
@@ -166,6 +167,13 @@ fn isolate(search: &mut Search<'_>) -> Result<(), Stop> {
         search.lower(MEMBERS)?;
     }
     Ok(())
+}
+
+/// Ends the traffic at twice the time of the failure, if that is in its first half. Otherwise the candidates of
+/// [`simplify`] would each run to the end.
+fn without_distant_traffic(from: &Smallest) -> Option<Plan> {
+    let end_ns = 2 * shown_by(from)?.max(SECOND);
+    (end_ns < from.plan.duration_ns).then(|| until(&from.plan, end_ns))
 }
 
 /// Tries the plan without faults, or with only the maintenance actions. This comes before the traffic is cut at the

@@ -105,6 +105,21 @@ proptest! {
 }
 
 #[test]
+fn no_candidate_runs_long_after_an_early_failure() {
+    let longest_ns = Cell::new(0);
+    let fails = |plan: &Plan| {
+        longest_ns.set(longest_ns.get().max(plan.duration_ns));
+        left(plan).1.contains(&3)
+    };
+    let mut evaluator = Condition { fails, tried: 0 };
+    let found = Found { at_ns: Some(SECOND / 2), ..Found::default() };
+    let mut search = Search::new(Smallest { plan: plan(), found }, &mut evaluator);
+    strategy::shrink(&mut search, &bucket()).unwrap();
+    assert_eq!(left(&search.smallest.plan), (BTreeSet::new(), BTreeSet::from([3])));
+    assert_eq!(longest_ns.get(), 2 * SECOND);
+}
+
+#[test]
 fn operations_are_removed_in_bulk_before_faults() {
     let busy = Cell::new(0);
     let count = |plan: &Plan| {

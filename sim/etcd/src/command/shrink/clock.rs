@@ -27,9 +27,9 @@ impl Clock {
         Clock { begun: Instant::now(), limit, report: Duration::ZERO }
     }
 
-    /// Estimates the report's time from the elapsed time. Call this right after the initial run.
-    pub(super) fn after_first_run(self) -> Clock {
-        Clock { report: self.elapsed() * REPORT_RUNS, ..self }
+    /// Estimates the report's time from that of the initial run.
+    pub(super) fn after_first_run(self, took: Duration) -> Clock {
+        Clock { report: took * REPORT_RUNS, ..self }
     }
 
     /// Returns the wall-clock time since the start.
@@ -57,7 +57,7 @@ mod tests {
     fn after(first_run: u64, limit: Option<u64>) -> [Option<u64>; 2] {
         let mut clock = Clock::start(limit.map(Duration::from_secs));
         clock.begun = clock.begun.checked_sub(Duration::from_secs(first_run)).unwrap();
-        let clock = clock.after_first_run();
+        let clock = clock.after_first_run(Duration::from_secs(first_run));
         let rounded = |time: Duration| (time + Duration::from_millis(500)).as_secs();
         [clock.for_candidates().map(rounded), clock.for_report().map(rounded)]
     }

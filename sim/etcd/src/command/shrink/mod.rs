@@ -31,7 +31,7 @@ use mettle_scenarios::Plan;
 use mettle_server::probe::NAMES;
 
 use super::load::parse_plan;
-use super::recorded;
+use super::recorded::{self, FullRun};
 use super::report_dir::{disambiguate, folder_of, report_folder, saved_plan_report_dir};
 use super::shipped::catalog;
 use crate::args::ShrinkArgs;
@@ -57,7 +57,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, program: Program) -> Result<u8, HarnessE
     let report = &rerun.of.report;
     let program = recorded::select_system(report, rerun.force, program)?;
     let plan = read(report, NAMES)?;
-    recorded::reproduce(report, &plan, rerun.force, program)?;
+    let known = recorded::reproduce(report, &plan, rerun.force, program)?;
     let folder = args.report_dir.clone().unwrap_or_else(|| folder(report, &plan, program));
     let bounds = Bounds {
         jobs: limits.jobs.get(),
@@ -69,7 +69,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, program: Program) -> Result<u8, HarnessE
     // A run that was already shrunk is by default shrunk further for the same failure.
     let before = || Some(journal::shrunk_for(folder_of(report))?.checker);
     let checker = rerun.of.check.clone().or_else(before);
-    let shrunk = smallest(plan, checker.as_deref(), (report, &folder), bounds, console)?;
+    let shrunk = smallest((plan, known), checker.as_deref(), (report, &folder), bounds, console)?;
     shrunk.add_to_page(report)?;
     shrunk.measure(bounds)?;
     console.show(&shrunk.view, &shrunk.fields)?;
@@ -80,6 +80,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, program: Program) -> Result<u8, HarnessE
 pub(super) fn quietly(
     report: &Path,
     checker: Option<&str>,
+    known: Option<FullRun>,
     jobs: usize,
     time: Duration,
     program: Program,
@@ -89,7 +90,7 @@ pub(super) fn quietly(
         folder(report, &plan, program),
         Bounds { jobs, runs: u64::MAX, time: Some(time), program },
     );
-    let shrunk = smallest(plan, checker, (report, &folder), bounds, Console::silent())?;
+    let shrunk = smallest((plan, known), checker, (report, &folder), bounds, Console::silent())?;
     shrunk.add_to_page(report)?;
     shrunk.measure(bounds)?;
     Ok(shrunk)
@@ -99,7 +100,7 @@ pub(super) fn quietly(
 pub(super) fn of_plan(plan: Plan, checker: &str, jobs: usize) -> Result<Shrunk, HarnessError> {
     let folder = report_folder(&plan, Program::SIMULATOR).join(SMALLEST);
     let bounds = Bounds { jobs, runs: u64::MAX, time: Some(TIME), program: Program::SIMULATOR };
-    smallest(plan, Some(checker), (&folder, &folder), bounds, Console::silent())
+    smallest((plan, None), Some(checker), (&folder, &folder), bounds, Console::silent())
 }
 
 /// Shrinks the plan of a library test within a time limit, without printing anything.
@@ -111,12 +112,12 @@ pub(crate) fn shrink_of_test(
     time: Duration,
 ) -> Result<Shrunk, HarnessError> {
     let bounds = Bounds { jobs: pool::cores(), runs: u64::MAX, time: Some(time), program };
-    smallest(plan, Some(checker), (folder, folder), bounds, Console::silent())
+    smallest((plan, None), Some(checker), (folder, folder), bounds, Console::silent())
 }
 
 /// Shrinks the plan of the report or file `original` into `folder`.
 fn smallest(
-    plan: Plan,
+    (plan, known): (Plan, Option<FullRun>),
     checker: Option<&str>,
     (original, folder): (&Path, &Path),
     bounds: Bounds,
@@ -125,9 +126,10 @@ fn smallest(
     check_report(folder)?;
     interrupt::install();
     let clock = Clock::start(bounds.time);
-    let (bucket, begin) = initial_run::begin(plan, checker, bounds.program)?;
+    let (bucket, begin, cost) = initial_run::begin(plan, checker, known, bounds.program)?;
+    let clock = clock.after_first_run(Duration::from_secs_f64(cost.wall_seconds));
     console.text(&format!("shrinking for {bucket}"));
-    let mut runs = Runs::open(folder, &begin.plan, &bucket, bounds, clock.after_first_run())?;
+    let mut runs = Runs::open(folder, &begin.plan, &bucket, bounds, clock)?;
     if runs.known() > 0 {
         let known = super::sweep::count(runs.known() as u64, "candidate");
         console.text(&format!("resuming: {known} already tried"));

@@ -189,8 +189,14 @@ impl Subject for Runs<'_> {
 
     fn shrink(&self, report: &Path) -> Result<Shrunk, String> {
         let flags = &self.args.flags;
-        let shrunk =
-            shrink::quietly(report, None, flags.jobs.get(), flags.shrink_time(), self.program);
+        let shrunk = shrink::quietly(
+            report,
+            None,
+            None,
+            flags.jobs.get(),
+            flags.shrink_time(),
+            self.program,
+        );
         shrunk.map(|shrunk| shrunk.smallest).map_err(|error| error.to_string())
     }
 

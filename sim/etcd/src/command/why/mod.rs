@@ -41,8 +41,8 @@ pub(crate) fn why(args: &WhyArgs, program: Program) -> Result<u8, HarnessError> 
     interrupt::install();
     let program = recorded::select_system(report, rerun.force, program)?;
     let plan = read(report, NAMES)?;
-    recorded::reproduce(report, &plan, rerun.force, program)?;
-    let subject = Subject::of(plan, report, rerun.of.check.as_deref(), program)?;
+    let known = recorded::reproduce(report, &plan, rerun.force, program)?;
+    let subject = Subject::of(plan, known, report, rerun.of.check.as_deref(), program)?;
     let subject = subject.small_enough(jobs, limits.left() / 2, console);
     let limits = Limits::start(limits.left());
     let futures = Futures::new(

@@ -9,12 +9,14 @@ use mettle_reports::verdict::{Finding, Verdict};
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
 use mettle_server::probe::NAMES;
+use mettle_sweep::child::Cost;
 
+use super::super::recorded::FullRun;
 use super::super::shrink::{self, asked, read};
 use super::truncate::{Shorter, shorter};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
-use crate::parent::{self, FaultActivation, Judged, Program, RunJob};
+use crate::parent::{FaultActivation, Program};
 
 /// A run that uses more CPU time than this is shrunk first (s).
 const LONG: f64 = 1.0;
@@ -36,24 +38,27 @@ pub(super) struct Subject {
     pub(super) strikes: Vec<FaultActivation>,
     /// CPU time of one run, in seconds.
     pub(super) seconds: f64,
+    /// The cost of the full run.
+    cost: Cost,
 }
 
 impl Subject {
-    /// Reruns a report's plan and selects the failure to analyze.
+    /// Reruns a report's plan, unless its run is `known`, and selects the failure to analyze.
     pub(super) fn of(
         plan: Plan,
+        known: Option<FullRun>,
         report: &Path,
         checker: Option<&str>,
         program: Program,
     ) -> Result<Subject, HarnessError> {
         // Runs with faults removed may not reach the minimum activity, so drop that requirement.
         let plan = Plan { floor: Floor::default(), ..plan };
-        let (judged, cost) = parent::run_judged(&RunJob::by(program, plan.clone()));
-        let Judged { verdict, strikes, .. } = judged?;
+        let FullRun { verdict, strikes, cost } =
+            known.map_or_else(|| FullRun::of(&plan, program), Ok)?;
         let found = asked(&verdict, checker, report)?.clone();
         let Shorter { plan, shown_ns, seconds } = shorter(plan, &found, cost.cpu_seconds, program)?;
         let report = report.to_owned();
-        Ok(Subject { program, report, plan, shown_ns, found, verdict, strikes, seconds })
+        Ok(Subject { program, report, plan, shown_ns, found, verdict, strikes, seconds, cost })
     }
 
     /// Shrinks the run within `time` if it is slow and not shrunk yet. Returns the original run if shrinking fails.
@@ -67,10 +72,18 @@ impl Subject {
             time.as_secs()
         ));
         let smaller = || {
-            let shrunk =
-                shrink::quietly(&self.report, Some(&self.found.checker), jobs, time, self.program)?;
+            let (verdict, strikes) = (self.verdict.clone(), self.strikes.clone());
+            let known = Some(FullRun { verdict, strikes, cost: self.cost });
+            let shrunk = shrink::quietly(
+                &self.report,
+                Some(&self.found.checker),
+                known,
+                jobs,
+                time,
+                self.program,
+            )?;
             let report = Path::new(&shrunk.smallest.report);
-            Subject::of(read(report, NAMES)?, report, None, self.program)
+            Subject::of(read(report, NAMES)?, None, report, None, self.program)
         };
         smaller().unwrap_or_else(|error| {
             warn(&format!("not shrunk: {error}"));
