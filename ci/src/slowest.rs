@@ -68,6 +68,12 @@ fn programs(messages: &[u8]) -> Vec<Program> {
 }
 
 impl Program {
+    fn package_name(&self) -> Option<String> {
+        let manifest = std::fs::read_to_string(self.package.join("Cargo.toml")).ok()?;
+        let manifest: toml::Table = manifest.parse().ok()?;
+        Some(manifest.get("package")?.get("name")?.as_str()?.to_owned())
+    }
+
     fn tests(&self) -> Vec<String> {
         let list = |flags: &[&str]| -> BTreeSet<String> {
             let output = Command::new(&self.path).args(flags).current_dir(&self.package).output();
@@ -83,7 +89,8 @@ impl Program {
         let mut shell = Command::new("sh");
         shell.args(["-c", TIMED]).arg(&self.path).arg(name).stdin(Stdio::null());
         shell.current_dir(&self.package).env("CARGO_MANIFEST_DIR", &self.package);
-        shell.env("CARGO", env!("CARGO"));
+        // As under Cargo, which makes the simulator call itself `cargo sim`.
+        shell.envs(self.package_name().map(|name| ("CARGO_PKG_NAME", name)));
         let output = shell.output().ok();
         let seconds = output.as_ref().map(|it| total_seconds(&String::from_utf8_lossy(&it.stdout)));
         let mark = if output.is_some_and(|it| it.status.success()) { "" } else { " (FAILED)" };
