@@ -273,6 +273,6 @@ fn a_check_that_needs_a_full_run_gets_one_and_unneeded_features_go() {
     strategy::shrink(&mut search, &bucket()).unwrap();
     let plan = search.smallest.plan;
     assert_eq!((plan.faults.len(), plan.traffic.access, plan.members), (0, false, 1));
-    // Four runs try the plan with fewer faults, and two show that a shortened run passes.
-    assert_eq!(evaluator.0, 6);
+    // Four runs try the plan with fewer faults, and three show that a shortened run passes.
+    assert_eq!(evaluator.0, 7);
 }

@@ -46,7 +46,6 @@ fn observe(store: &Store) -> impl PartialEq + std::fmt::Debug + use<> {
 }
 
 #[test]
-#[ignore = "slow: `cargo ci all` runs it"]
 fn compaction_progress_is_not_observable() {
     for limits in backends() {
         let at_once = StoreLimits { compaction_step_records: 1000, ..limits };
