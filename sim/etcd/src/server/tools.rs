@@ -274,6 +274,8 @@ fn in_drill(plan: &Plan, drill: &DrillSettings) -> Config {
     // A drill compares a copy with its source revision by revision.
     limits.reuses_revisions = true;
     limits.founds_with_quorum = drill.founds_with_quorum;
+    // No power loss of a drill tears a sector.
+    limits.has_atomic_sectors = true;
     // These would take most of the CPU time of an idle cluster.
     (limits.checks, limits.scrub_after) = (usual.checks, usual.scrub_after);
     tuned

@@ -3,7 +3,7 @@
 use mettle_scenarios::fault::{CutFault, Fault, NetworkFault};
 use mettle_scenarios::plan::PlannedFault;
 
-use super::links::{Direction, Disturbance, across, between, blocked, both, hold, to_clients};
+use super::links::{Direction, Disturbance, across, between, both, hold, to_clients};
 use super::{Links, Run};
 use crate::member::Member;
 use crate::net::LinkFault;
@@ -29,7 +29,7 @@ pub async fn run(
         CutFault::Swizzle => return swizzle(run, planned, resolved, &mut stream).await,
     };
     let cut = Disturbance { directions, fault: LinkFault::Cut };
-    hold(run, planned, resolved, cut, |effect| blocked(effect) > 0).await;
+    hold(run, planned, resolved, cut, |effect| effect.blocked() > 0).await;
 }
 
 /// Names the sides that fault `id` separates in a cluster of `members`, or returns `None` if it is no partition.
@@ -124,7 +124,7 @@ async fn flap(run: &impl Run, planned: &PlannedFault, resolved: &ResolvedTarget,
         }
         run.sleep_until((run.now_ns() + rhythm.cut_ns).min(end_ns)).await;
         net.heal(id);
-        let so_far = blocked(net.effect(id));
+        let so_far = net.effect(id).blocked();
         cycles += u32::from(so_far > held);
         held = so_far;
         run.sleep_until((run.now_ns() + rhythm.open_ns).min(end_ns)).await;
@@ -164,7 +164,7 @@ async fn swizzle(
         net.heal(id(*member));
     }
     run.fault_ends(planned, span);
-    if released.iter().any(|member| blocked(net.effect(id(*member))) > 0) {
+    if released.iter().any(|member| net.effect(id(*member)).blocked() > 0) {
         run.had_effect(planned);
     }
 }

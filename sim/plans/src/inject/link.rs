@@ -4,7 +4,7 @@ use mettle_scenarios::fault::LinkFault;
 use mettle_scenarios::plan::PlannedFault;
 
 use super::Run;
-use super::links::{Disturbance, aimed_at, blocked, hold};
+use super::links::{Disturbance, aimed_at, hold};
 use crate::net::{self, NetEffect};
 use crate::target::ResolvedTarget;
 
@@ -24,7 +24,7 @@ pub async fn run(
 fn simulated(fault: &LinkFault) -> (net::LinkFault, fn(NetEffect) -> bool) {
     let ppm = |permille: u32| permille * 1000;
     match *fault {
-        LinkFault::Clog { .. } => (net::LinkFault::Clog, |effect| blocked(effect) > 0),
+        LinkFault::Clog { .. } => (net::LinkFault::Clog, |effect| effect.blocked() > 0),
         LinkFault::Bandwidth { bytes_per_s, .. } => {
             (net::LinkFault::Bandwidth { bytes_per_s }, |effect| effect.bytes_queued > 0)
         }

@@ -21,11 +21,6 @@ pub struct Disturbance {
     pub fault: LinkFault,
 }
 
-/// Returns how much traffic a cut has blocked. A program that connects for each request has no bytes to hold.
-pub(super) fn blocked(effect: NetEffect) -> u64 {
-    effect.bytes_held + effect.dials_hung
-}
-
 /// Applies `disturbance` for the fault's duration. Afterwards `seen` decides whether it had an effect.
 pub async fn hold(
     run: &impl Run,

@@ -3,7 +3,7 @@
 use mettle_scenarios::fault::{NetworkFault, Reset};
 use mettle_scenarios::plan::PlannedFault;
 
-use super::links::{Disturbance, across, blocked, both, hold, to_all_peers};
+use super::links::{Disturbance, across, both, hold, to_all_peers};
 use super::{Links, Run};
 use crate::host::{ClientNumber, Host};
 use crate::net::{self, LinkFault, NetEffect};
@@ -19,7 +19,7 @@ pub async fn run(
     fault: &NetworkFault,
 ) {
     let cut = |directions| Disturbance { directions, fault: LinkFault::Cut };
-    let held = |effect: NetEffect| blocked(effect) > 0;
+    let held = |effect: NetEffect| effect.blocked() > 0;
     match fault {
         NetworkFault::Partition => {
             hold(run, planned, resolved, cut(both(&across(resolved))), held).await;

@@ -4,6 +4,7 @@ use std::future::poll_fn;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::task::Poll;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use madsim::time::TimeHandle;
@@ -12,7 +13,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::handle::with;
 use super::{Caller, Completion, DiskHandle, Due, FileId, IoMode, StateFile, Volume, Wait};
-use crate::clock::{Alarm, Now};
+use crate::clock::{Alarm, Now, WALL_START_NS};
 use crate::member::Member;
 
 /// The disk of one incarnation of a member's process.
@@ -147,7 +148,12 @@ impl platform::Disk for SimDisk {
     ) -> BoxFuture<'a, io::Result<Arc<dyn platform::File>>> {
         let session = &self.0;
         Box::pin(async move {
-            let opened = session.call(|volume, caller| volume.open(caller, path, mode));
+            let opened = session.call(|volume, caller| {
+                if volume.tells_births {
+                    volume.set_wall_clock(WALL_START_NS + caller.now_ns);
+                }
+                volume.open(caller, path, mode)
+            });
             let file = |file| SimFile { session: Arc::clone(session), file };
             let Completion { result, due_ns } = opened;
             let file = session.finish(Completion { result: result.map(file), due_ns }).await?;
@@ -179,6 +185,11 @@ impl platform::Disk for SimDisk {
     fn lock(&self) -> BoxFuture<'_, io::Result<()>> {
         let session = &self.0;
         Box::pin(async move { session.finish(session.call(Volume::lock)).await })
+    }
+
+    fn birth<'a>(&'a self, path: &'a str) -> BoxFuture<'a, Option<SystemTime>> {
+        let birth_ns = self.0.with(|volume, _| volume.birth_ns(path));
+        Box::pin(std::future::ready(birth_ns.map(|ns| UNIX_EPOCH + Duration::from_nanos(ns))))
     }
 
     fn state_file(&self, path: &str) -> io::Result<Box<dyn platform::StateFile>> {

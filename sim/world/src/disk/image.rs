@@ -9,6 +9,7 @@ use super::inode::Inode;
 use super::name::Name;
 use super::tree::{Tree, split};
 use super::volume::{Flavor, Volume};
+use crate::clock::WALL_START_NS;
 use crate::stream::FaultId;
 use crate::trace::Kind;
 
@@ -64,6 +65,24 @@ impl Image {
             self.damaged.remove(&new);
             self.damaged.extend(other.damaged.get(id).map(|sectors| (new, sectors.clone())));
         }
+        self
+    }
+
+    /// Returns what `cp -a` makes of it at a simulated time: files that were created then.
+    #[must_use]
+    pub fn copied_at(mut self, now_ns: u64) -> Image {
+        for stored in self.contents.values_mut() {
+            stored.inode.times.created = (WALL_START_NS + now_ns).into();
+        }
+        self
+    }
+
+    /// Deletes a file.
+    #[must_use]
+    pub fn without(mut self, path: &str) -> Image {
+        self.files.remove(path);
+        self.classes.remove(path);
+        self.contents.retain(|id, _| self.files.values().any(|named| named == id));
         self
     }
 

@@ -16,6 +16,18 @@ const S_IFREG: u32 = 0o100_000;
 const S_IFLNK: u32 = 0o120_000;
 
 impl Volume {
+    /// From now on, tells the built-in server when a file was created, as only some file systems do.
+    pub fn tell_births(&mut self) {
+        self.tells_births = true;
+    }
+
+    /// Returns when a file was created, in nanoseconds since the Unix epoch, if the server is told that.
+    #[cfg(madsim)]
+    pub(super) fn birth_ns(&self, path: &str) -> Option<u64> {
+        let file = self.names.find(path).filter(|_| self.tells_births)?;
+        self.files.get(&file)?.inode.times.created.try_into().ok()
+    }
+
     /// Sets the time for later timestamps, in nanoseconds since the Unix epoch.
     pub fn set_wall_clock(&mut self, wall_ns: u64) {
         self.wall_ns = wall_ns.into();

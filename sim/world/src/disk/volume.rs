@@ -82,6 +82,8 @@ pub struct Volume {
     pub(super) mirrors: BTreeMap<FileId, Arc<dyn Mirror>>,
     /// The time for timestamps, in nanoseconds since the Unix epoch.
     pub(super) wall_ns: i128,
+    /// Whether the built-in server can read when a file was created.
+    pub(super) tells_births: bool,
     /// The user and the group that own new files.
     pub(super) creator: [u32; 2],
     /// The owner of the root directory, unless that is root.
@@ -152,6 +154,7 @@ impl Volume {
             writeback: super::Writeback::Sectors(super::SECTOR),
             mirrors: BTreeMap::new(),
             wall_ns: Times::default().created,
+            tells_births: false,
             creator: [0; 2],
             owner: None,
             last_loss: LossReport::default(),

@@ -118,6 +118,11 @@ pub struct NetEffect {
 }
 
 impl NetEffect {
+    /// Returns how much traffic a cut has blocked. A program that connects for each request has no bytes to hold.
+    pub fn blocked(self) -> u64 {
+        self.bytes_held + self.dials_hung
+    }
+
     pub(super) fn add(&mut self, more: &NetEffect) {
         self.bytes_held += more.bytes_held;
         self.bytes_held_down += more.bytes_held_down;

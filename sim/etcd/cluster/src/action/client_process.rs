@@ -40,7 +40,7 @@ pub(super) async fn run(run: &RunContext, planned: &PlannedFault, group: Group) 
     run.sleep_until(planned.at_ns + planned.duration_ns).await;
     net.heal(id);
     processes.add_faults(net, number, -kills, -pauses);
-    if kills + pauses > 0 || net.effect(id).bytes_held > 0 {
+    if kills + pauses > 0 || net.effect(id).blocked() > 0 {
         run.ledger.effect(planned.id, Effect::Seen);
     }
     let text = format!("{} of the {group} ({number})", planned.fault.word());

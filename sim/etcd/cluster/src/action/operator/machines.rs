@@ -90,7 +90,7 @@ impl<M: Machines> Operator<M> {
         self.set_flags(member, Flags { force, ..self.flags(member) });
     }
 
-    /// Copies a data directory, as `cp -a` would.
+    /// Copies a data directory, as a snapshot of its volume would.
     pub(crate) fn copy(&self, member: Member) -> Image {
         self.run.environment.disk.copy(member)
     }

@@ -1,5 +1,7 @@
 //! Reads the remedies in a member's message, as an operator would: from its words alone.
 
+use mettle_observe::model::Role;
+
 /// The situation or the choice that a remedy is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum When {
@@ -13,6 +15,7 @@ pub(super) enum When {
     ForceIsMistake,
     ReadingData,
     DirectoryIsMisplaced,
+    CopyIsCurrent,
     RoleFlagIsWrong,
     ChangingRole,
     /// A mistake that no drill makes.
@@ -39,7 +42,9 @@ pub(super) enum Step {
     DropForce,
     SaveSnapshot,
     ReturnDirectory,
-    DropArbiter,
+    RemoveStamp,
+    /// Starts the member with or without `--arbiter`.
+    TakeRole(Role),
     RemoveThis,
 }
 
@@ -54,7 +59,7 @@ pub(super) struct Remedy {
 }
 
 /// The first entry whose words occur in a phrase gives its meaning.
-const CONDITIONS: [(&str, When); 18] = [
+const CONDITIONS: [(&str, When); 19] = [
     ("are down", When::PeersAreDown),
     ("is not mounted", When::WalIsUnmounted),
     ("a data member is intact", When::OneIsIntact),
@@ -68,6 +73,7 @@ const CONDITIONS: [(&str, When); 18] = [
     ("set by mistake", When::ForceIsMistake),
     ("To read", When::ReadingData),
     ("from another machine", When::DirectoryIsMisplaced),
+    ("copied after the member last ran", When::CopyIsCurrent),
     ("only the flag is wrong", When::RoleFlagIsWrong),
     ("flags are wrong", When::Never),
     ("this member has no data", When::Never),
@@ -75,7 +81,7 @@ const CONDITIONS: [(&str, When); 18] = [
     ("make room", When::Never),
 ];
 
-const STEPS: [(&str, Step); 20] = [
+const STEPS: [(&str, Step); 22] = [
     ("run `etcdctl member update` if", Step::UpdateUrl),
     ("start them, or repair", Step::StartPeers),
     ("stop this member", Step::StopThis),
@@ -97,7 +103,9 @@ const STEPS: [(&str, Step); 20] = [
     ("start this member without that flag", Step::DropForce),
     ("run `mettled snapshot save`", Step::SaveSnapshot),
     ("start it on that machine", Step::ReturnDirectory),
-    ("start this member without --arbiter", Step::DropArbiter),
+    ("delete the file `birth`", Step::RemoveStamp),
+    ("start this member without --arbiter", Step::TakeRole(Role::Data)),
+    ("start this member with --arbiter", Step::TakeRole(Role::Arbiter)),
     ("remove it with `etcdctl member remove`", Step::RemoveThis),
 ];
 

@@ -3,10 +3,8 @@
 use std::collections::BTreeMap;
 
 use mettle_observe::model::Role;
-use mettle_observe::wal::WalSource as _;
-use mettle_world::disk::{FileClass, Image, Volume};
+use mettle_world::disk::{FileClass, Image};
 use mettle_world::member::Member;
-use mettle_world::stream::FaultId;
 
 use super::process::{Stop, describe};
 use super::{Drill, Outcome, with_urls};
@@ -146,10 +144,7 @@ impl Drill {
         self.write().await?;
         let (fault, disks) = (self.operator.fault, self.disks().clone());
         let marker = newest.value(super::writes::MARKER).unwrap_or_default();
-        let valid = self.valid_bytes(member);
-        if self.one_in(3)
-            || !disks.with(member, |it, now_ns| corrupt_before(it, now_ns, fault, marker, valid))
-        {
+        if self.one_in(3) || !self.corrupt_write(member, marker) {
             self.step(member, format!("delete the WAL of {member}"));
             disks.lose(fault, member, FileClass::Wal);
         } else if self.one_in(2) {
@@ -165,17 +160,6 @@ impl Drill {
         self.faults.tampered.insert(member);
         self.start_rest().await?;
         self.check_kept(member, &newest)
-    }
-
-    /// Returns how much of a member's last WAL segment is in use. The rest of a recycled one has stale writes.
-    fn valid_bytes(&self, member: Member) -> usize {
-        let Some(mut scan) = self.run.target.log_reader().map(|reader| reader()) else { return 0 };
-        self.disks().log(member, &mut |segments| {
-            for (number, _, bytes) in segments {
-                scan.read(*number, bytes);
-            }
-        });
-        scan.recycled_end().unwrap_or(usize::MAX)
     }
 
     /// Starts a member on the directory of another, or as an arbiter. That must leave the directory usable.
@@ -199,12 +183,27 @@ impl Drill {
         self.start_rest().await
     }
 
-    /// Undoes the mistake of [`Drill::misplace`].
-    pub(super) fn put_in_place(&mut self, member: Member) {
+    /// Starts an arbiter as a data member. It must not serve the keys that it lacks.
+    pub(super) async fn drop_arbiter_flag(&mut self) -> Outcome {
+        let Some(&member) = self.situation.select(|it| it.role == Role::Arbiter).first() else {
+            return self.misplace().await;
+        };
+        self.stop(&[member]).await;
+        self.set_joining_flags(member);
+        self.node(member).directory = Directory::OfAnotherRole;
+        self.operator.machines.roles.insert(member, Role::Data);
+        self.start(member).await;
+        self.verify().await?;
+        self.follow_advice(member).await?;
+        self.start_rest().await
+    }
+
+    /// Gives a member its own directory, and the flags of `role`.
+    pub(super) fn put_in_place(&mut self, member: Member, role: Role) {
         let owner = self.misplaced.take().unwrap_or(member);
         self.swap(member, owner);
         self.node(member).directory = Intact;
-        self.operator.machines.roles.insert(member, Role::Data);
+        self.operator.machines.roles.insert(member, role);
     }
 
     fn swap(&mut self, member: Member, other: Member) {
@@ -212,22 +211,4 @@ impl Drill {
         self.separate_from_checks(other);
         self.disks().swap(self.operator.fault, member, other);
     }
-}
-
-/// Flips a bit in the WAL's write of `value`, but not in the value. Returns `false` unless it is in the first `valid`
-/// bytes of the last segment.
-fn corrupt_before(
-    volume: &mut Volume,
-    now_ns: u64,
-    fault: FaultId,
-    value: &[u8],
-    valid: usize,
-) -> bool {
-    let mut files = volume.durable_files(now_ns, "wal").into_iter();
-    let found = files.rfind(|(name, ..)| name.strip_suffix(".wal").is_some()).and_then(
-        |(_, file, bytes)| {
-            Some((file, bytes.windows(value.len()).take(valid).position(|it| it == value)?))
-        },
-    );
-    found.inspect(|(file, at)| volume.rot_at(now_ns, fault, *file, *at as u64 - 1)).is_some()
 }

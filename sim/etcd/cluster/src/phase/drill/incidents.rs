@@ -30,19 +30,25 @@ impl Drill {
         }
         for _ in 0..INCIDENTS {
             self.settle().await?;
+            // No peer hides a mistake of a sole member, and most clusters grow at once.
+            if self.all().len() == 1 && self.one_in(2) {
+                let name = self.pick(&["copy_files", "damage_wal", "misread"]);
+                Box::pin(self.incident(name)).await?;
+                self.settle().await?;
+            }
             while self.situation.voters() < 3 && self.all().len() < MEMBERS_MAX && !self.one_in(4) {
                 Box::pin(self.incident("grow")).await?;
             }
             // Only a sole founder can be wiped or restored alone with its cluster's id.
             let has_grown = self.founding.cluster.len() == 1 && self.situation.voters() > 2;
-            let name = match self.stream.below(if has_grown { 34 } else { 29 }) {
+            let name = match self.stream.below(if has_grown { 42 } else { 36 }) {
                 0..5 => "damage",
                 5..8 => "restore",
                 8..10 => "force",
                 10..12 => "add",
                 12..14 => "remove",
                 14..16 => "relocate",
-                16..18 | 29.. => "separate",
+                16..18 | 36.. => "separate",
                 18 => "roll_back",
                 19 => "misplace",
                 20 | 21 => "force_by_mistake",
@@ -51,6 +57,12 @@ impl Drill {
                 24 | 25 => "park",
                 26 => "disturb",
                 27 | 28 => "force_deposed",
+                29 => "copy_files",
+                30 => "damage_wal",
+                31 => "misread",
+                32 => "drop_arbiter_flag",
+                33 | 34 => "depose",
+                35 => "download",
             };
             Box::pin(self.incident(name)).await?;
         }
@@ -100,6 +112,12 @@ impl Drill {
             "separate" => self.separate().await,
             "roll_back" => self.roll_back().await,
             "misplace" => self.misplace().await,
+            "drop_arbiter_flag" => self.drop_arbiter_flag().await,
+            "copy_files" => self.copy_files().await,
+            "damage_wal" => self.damage_wal().await,
+            "misread" => self.misread().await,
+            "depose" => self.depose().await,
+            "download" => self.download_while_busy().await,
             "outlive" => self.outlive().await,
             _ => unreachable!("`{NAME}` declares the step `{name}`, but does not implement it"),
         }

@@ -13,6 +13,7 @@ mod calls;
 mod damage;
 mod draws;
 mod faults;
+mod files;
 mod followers;
 mod force;
 mod incidents;
@@ -22,6 +23,7 @@ mod process;
 mod remedies;
 mod reuse;
 mod small_files;
+mod snapshots;
 mod verify;
 mod writes;
 

@@ -24,6 +24,7 @@ pub(super) fn describe(directory: Directory) -> &'static str {
         Directory::WalLost => "WAL lost",
         Directory::StateLost => "state file lost",
         Directory::OldCopy => "old copy of its directory",
+        Directory::CopyOfOnlyVoter => "copy of its files",
         Directory::Alone => "alone without a write",
         Directory::WrittenAlone { .. } => "alone after a write",
         Directory::RestoredAlone { .. } => "restored alone",

@@ -102,6 +102,7 @@ impl Drill {
             When::OthersHaveNoQuorum => !others_serve && self.newest(Some(member)).is_some(),
             When::ForceIsMistake => self.operator.flags(member).force,
             When::DirectoryIsMisplaced => node.directory == Directory::OfAnotherMember,
+            When::CopyIsCurrent => node.directory == Directory::CopyOfOnlyVoter,
             When::RoleFlagIsWrong => node.directory == Directory::OfAnotherRole,
             When::ChangingRole => {
                 let arbiters = self.situation.select(|node| node.role == Role::Arbiter);
@@ -195,6 +196,7 @@ impl Drill {
             Step::StopThis => self.stop(&[reader]).await,
             Step::StopAll => self.stop(&self.all()).await,
             Step::MountWal => self.mount(reader),
+            Step::RemoveStamp => self.remove_stamp(reader),
             Step::MoveThis => self.move_away(&[reader], procedure).await?,
             Step::MoveAll => self.move_away(&self.all(), procedure).await?,
             Step::MoveOthers => {
@@ -222,13 +224,14 @@ impl Drill {
             Step::Restart
             | Step::StartExisting
             | Step::DropForce
-            | Step::DropArbiter
+            | Step::TakeRole(_)
             | Step::ReturnDirectory => {
                 self.stop(&[reader]).await;
                 match step {
                     Step::StartExisting => self.set_joining_flags(reader),
                     Step::DropForce => self.operator.set_force(reader, false),
-                    Step::DropArbiter | Step::ReturnDirectory => self.put_in_place(reader),
+                    Step::TakeRole(role) => self.put_in_place(reader, role),
+                    Step::ReturnDirectory => self.put_in_place(reader, Role::Data),
                     _ => {}
                 }
                 self.start(reader).await;

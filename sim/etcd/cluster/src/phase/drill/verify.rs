@@ -101,6 +101,9 @@ impl Drill {
         let who = format!("{member} ({})", row.text());
         let list = async |drill: &Drill| drill.members(member, true).await;
         let listed = self.retry(MUST_SERVE, member, &format!("{who} does not serve"), list).await?;
+        if row == Row::OldCopyResumes {
+            self.ends_repair(member, &who).await?;
+        }
         let node = self.node(member);
         match row {
             Row::Unreached | Row::RestoredAlone | Row::IgnoresOtherId => {}
@@ -141,6 +144,15 @@ impl Drill {
         difference.map_or(Ok(()), |it| {
             Err((SAME_CONTENTS, Some(member), format!("{who} differs from its source in {it}")))
         })
+    }
+
+    /// A member that resumes from an old copy serves at once, but distrusts its files until it has written to the log.
+    async fn ends_repair(&mut self, member: Member, who: &str) -> Outcome {
+        let trusts = async |drill: &Drill| {
+            let is_marked = drill.operator.copy(member).files().any(|(path, _)| path == "log.lost");
+            if is_marked { Err(Status::unknown("it has the file `log.lost`")) } else { Ok(()) }
+        };
+        self.retry(MUST_SERVE, member, &format!("{who} does not end its repair"), trusts).await
     }
 
     pub(super) async fn read(&mut self, member: Member) -> Outcome<Contents> {

@@ -36,8 +36,10 @@ pub(crate) enum Directory {
     Wiped,
     WalLost,
     StateLost,
-    /// An old copy, which a running peer can detect.
+    /// An old copy, which a running peer can detect, or a copy that its member detects.
     OldCopy,
+    /// A copy of the only voter's latest files, which it detects by their times of creation.
+    CopyOfOnlyVoter,
     /// A cluster of its own, because it was wiped and its flags name no peer. It has never held a write.
     Alone,
     /// The same after a write, perhaps with the id of the cluster that lists it.
@@ -206,6 +208,7 @@ impl Situation {
             D::StateLost => (Row::StateLost, Row::StateLostWaits),
             D::OldCopy if intact >= self.quorum() => (Row::OldCopy, Row::OldCopyWaits),
             D::OldCopy => (Row::OldCopyResumes, Row::OldCopyWaits),
+            D::CopyOfOnlyVoter => return Some(Row::CopiedOnlyVoter),
             D::Alone | D::WrittenAlone { .. } if self.select(|it| it.is_running) == [member] => {
                 return Some(Row::Unreached);
             }

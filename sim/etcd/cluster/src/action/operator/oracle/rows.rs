@@ -50,6 +50,7 @@ rows! {
     OldCopy: "old copy beside a quorum" => Serves;
     OldCopyResumes: "old copy with all voters" => Serves;
     OldCopyWaits: "old copy without a quorum" => Waits;
+    CopiedOnlyVoter: "copied files of the only voter" => Refused("is a copy");
     Unreached: "alone and not reached by its cluster" => Serves;
     Superseded: "alone and listed by a cluster with a leader" => Serves;
     SupersededWaits: "alone and listed by a cluster without a leader" => Waits;
@@ -63,7 +64,7 @@ rows! {
     Removed: "removed or left out" => Refused("permanently removed");
     Readmitted: "removed and listed again" => Serves;
     WrongMachine: "directory of another member" => Refused("belongs to");
-    WrongRole: "data member with --arbiter" => Refused("arbiter");
+    WrongRole: "--arbiter added or dropped" => Refused("arbiter");
     Forced: "forced" => Serves;
     ForcedBesideQuorum: "forced beside a quorum" => Refused("have a quorum");
     ForcedBesideWrites: "forced beside a member with later writes" => Refused("writes that this one lacks");
