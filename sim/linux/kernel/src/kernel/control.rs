@@ -7,6 +7,8 @@ use crate::raw::Arg;
 
 /// The size of the kernel's `termios`.
 const TERMIOS_BYTES: usize = 36;
+const F_SETSIG: i32 = 10;
+const F_SETOWN_EX: i32 = 15;
 
 impl Sys<'_> {
     pub(super) fn fcntl(&mut self, fd: i32, command: i32, argument: Arg) -> Outcome {
@@ -19,18 +21,19 @@ impl Sys<'_> {
         match command {
             libc::F_GETFD => return Ok(usize::from(*self.closes_on_exec(fd)?)),
             libc::F_GETFL => return Ok(*flags as usize),
-            libc::F_SETFL if argument.int() & libc::O_ASYNC != 0 => {
-                return escape("O_ASYNC is not simulated");
-            }
             libc::F_SETFL => {
                 let settable = libc::O_NONBLOCK | libc::O_APPEND | libc::O_DIRECT | libc::O_NOATIME;
                 *flags = *flags & !settable | argument.int() & settable;
+                self.set_async(id, argument.int() & libc::O_ASYNC != 0)?;
             }
             libc::F_SETFD => *self.closes_on_exec(fd)? = argument.int() & libc::FD_CLOEXEC != 0,
             libc::F_GETPIPE_SZ => return self.pipe_capacity(id),
             libc::F_SETPIPE_SZ => return self.resize_pipe(id, argument.int() as u32),
-            libc::F_SETOWN | libc::F_SETLEASE | libc::F_NOTIFY => {
-                return escape("signals for descriptors are not simulated");
+            libc::F_SETOWN => self.set_owner(id, argument.int())?,
+            libc::F_SETLEASE | libc::F_NOTIFY | F_SETSIG | F_SETOWN_EX => {
+                return escape(
+                    "signals for descriptors, other than SIGIO to a process, are not simulated",
+                );
             }
             libc::F_GETLK
             | libc::F_SETLK
@@ -53,6 +56,10 @@ impl Sys<'_> {
             request @ (libc::FIOCLEX | libc::FIONCLEX) => {
                 *self.closes_on_exec(fd)? = request == libc::FIOCLEX;
             }
+            libc::FIOASYNC => {
+                let is_set = self.set_async(id, argument.read::<i32>()? != 0)?;
+                return if is_set { Ok(0) } else { errno(libc::ENOTTY) };
+            }
             request if matches!(kind, DescriptorKind::File(_)) => {
                 return self.file_ioctl(fd, request, argument);
             }
@@ -70,9 +77,7 @@ impl Sys<'_> {
             request @ 0x8900..=0x89ff if matches!(kind, DescriptorKind::Socket(_)) => {
                 return self.interface_ioctl(request, argument);
             }
-            request @ (libc::TIOCOUTQ | libc::FIOASYNC)
-                if matches!(kind, DescriptorKind::Socket(_)) =>
-            {
+            request @ libc::TIOCOUTQ if matches!(kind, DescriptorKind::Socket(_)) => {
                 return escape(format!("request {request:#x} is not simulated"));
             }
             _ => return errno(libc::ENOTTY),

@@ -67,6 +67,7 @@ pub(super) struct Object {
     pub(super) watchers: Vec<(ObjectId, i32)>,
     /// The timeouts of blocking receives and sends (ns), or 0 for none.
     pub(super) timeouts_ns: [u64; 2],
+    pub(super) signal_owner: Option<super::sigio::Owner>,
     pub(super) waker: Waker,
     references: u32,
 }
@@ -126,6 +127,7 @@ impl Kernel {
             alarm_ns: None,
             watchers: Vec::new(),
             timeouts_ns: [0; 2],
+            signal_owner: None,
             waker: self.waker(process, Wakeup::Object(id)),
             references: 0,
         };

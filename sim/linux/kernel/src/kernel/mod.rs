@@ -44,6 +44,7 @@ pub mod scheduler;
 mod segment;
 mod semaphore;
 mod shared_memory;
+mod sigio;
 pub mod signal;
 mod signalfd;
 mod time;

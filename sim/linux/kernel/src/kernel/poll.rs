@@ -81,6 +81,9 @@ impl Kernel {
         if new | edge != 0 {
             self.notify(id, new);
         }
+        if new != 0 {
+            self.send_sigio(id);
+        }
         if has_new_alarm || new | edge != 0 {
             self.wake_task(process);
         }

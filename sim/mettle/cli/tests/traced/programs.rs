@@ -126,6 +126,6 @@ fn a_second_server_that_gives_up_is_noted() {
 
 #[test(needs(PTRACE))]
 fn no_waiver_is_suggested_for_a_call_that_a_thread_may_wait_for() {
-    let main = "fcntl(0, F_SETFL, O_ASYNC)";
+    let main = "fcntl(0, 10 /* F_SETSIG */, 0)";
     project("awaited", "", main, &[]).prints("run s.toml", 4, &["turn those features off\n"]);
 }

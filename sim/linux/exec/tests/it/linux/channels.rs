@@ -10,8 +10,13 @@ use libc::*;
 
 use super::{Guest, fork, outcome, wait};
 
-pub(super) const GUESTS: &[Guest] =
-    &[("rights", rights), ("named-pipe", named_pipe), ("inotify", inotify), ("pidfd", pidfd)];
+pub(super) const GUESTS: &[Guest] = &[
+    ("rights", rights),
+    ("named-pipe", named_pipe),
+    ("inotify", inotify),
+    ("pidfd", pidfd),
+    ("sigio", sigio),
+];
 
 unsafe fn events(fd: i32) -> i16 {
     let mut entry = pollfd { fd, events: POLLIN | POLLOUT, revents: 0 };
@@ -175,4 +180,28 @@ unsafe fn pidfd() {
         _exit(7);
     }
     call!(waitid(P_PIDFD, fd, &raw mut info, WEXITED), info.si_status());
+}
+
+/// Takes a pending SIGIO, and returns its code.
+unsafe fn taken_sigio(set: &sigset_t) -> Option<i32> {
+    let mut info: siginfo_t = zeroed();
+    (sigtimedwait(set, &raw mut info, &zeroed()) == SIGIO).then_some(info.si_code)
+}
+
+unsafe fn sigio() {
+    let mut set = zeroed();
+    sigaddset(&raw mut set, SIGIO);
+    sigprocmask(SIG_BLOCK, &raw const set, std::ptr::null_mut());
+    let (mut sockets, mut ends, on) = ([0; 2], [0; 2], 1);
+    socketpair(AF_UNIX, SOCK_STREAM, 0, sockets.as_mut_ptr());
+    pipe(ends.as_mut_ptr());
+    call!(ioctl(eventfd(0, 0), FIOASYNC, &on), fcntl(ends[0], F_SETOWN, 4_000_000));
+    for [reader, writer] in [sockets, ends] {
+        let send = || write(writer, c"a".as_ptr().cast(), 1);
+        call!(send(), ioctl(reader, FIOASYNC, &on), fcntl(reader, F_SETOWN, getpid()));
+        show!(fcntl(reader, F_GETFL) & O_ASYNC, taken_sigio(&set));
+        show!(send(), taken_sigio(&set), taken_sigio(&set));
+        show!(fcntl(reader, F_SETFL, 0), send(), taken_sigio(&set));
+        show!(fcntl(reader, F_SETFL, O_ASYNC), close(writer), taken_sigio(&set));
+    }
 }
