@@ -89,8 +89,9 @@ pub(crate) fn apply(
     access: &mut Access,
 ) -> io::Result<()> {
     let allowance = &std::cell::Cell::new(HEADER_BYTES_MAX);
-    let mut archive =
-        tar::Archive::new(Measured { input: decompress(layer)?, hash: Sha256::new(), allowance });
+    let measured = Measured { input: decompress(layer)?, hash: Sha256::new(), allowance };
+    // `umoci insert` omits the padding of the last file, and Go's `archive/tar` accepts that.
+    let mut archive = tar::Archive::new(measured.chain(&[0; 1024][..]));
     let mut own = BTreeSet::new();
     for entry in archive.entries()? {
         let mut entry = entry?;
@@ -103,7 +104,7 @@ pub(crate) fn apply(
         add(&mut entry, &path, tree, &mut own, access)
             .map_err(|error| io::Error::other(format!("{}: {error}", path.display())))?;
     }
-    let mut rest = archive.into_inner();
+    let (mut rest, _) = archive.into_inner().into_inner();
     io::copy(&mut rest, &mut io::sink())?;
     if digest.strip_prefix("sha256:") == Some(&hex(&rest.hash.finalize())) {
         Ok(())

@@ -195,3 +195,11 @@ fn a_zstd_layer_may_have_several_frames() {
     let image = open_in(&saved, &scratch.0.path().join("cache")).unwrap();
     assert_eq!(fs::read(image.root.join("program")).unwrap(), b"code");
 }
+
+#[test]
+fn a_layer_may_end_with_the_last_byte_of_a_file() {
+    let layer = archive(&[("a", FILE, b"text")])[..512 + 4].to_vec();
+    let scratch = Scratch::new();
+    let image = scratch.open(&[layer], &json!({})).unwrap();
+    assert_eq!(fs::read(image.root.join("a")).unwrap(), b"text");
+}
