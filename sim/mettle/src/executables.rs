@@ -108,7 +108,7 @@ impl Executables {
     }
 
     pub(crate) fn note(&self) -> Option<Finding> {
-        let reason = "this machine cannot hide its CPU from generated code, such as a JVM's: that may run differently on another";
+        let reason = "a program generates code, from which this machine cannot hide its CPU: the seed may give another run on another machine";
         (!self.hides_cpu_model).then(|| Finding::new(Status::Unknown, CPU, reason.to_owned()))
     }
 

@@ -35,7 +35,7 @@ pub use freeze::ThreadFreeze;
 pub use machines::{Machines, check_support};
 pub use mettle_kernel::holds::Names;
 pub use mettle_kernel::{Event, ExitStatus, Notice, Totals};
-pub use mettle_ptrace::{Copies, Originals, Support, Usage, claim_core, usage};
+pub use mettle_ptrace::{Copies, Originals, Support, Usage, claim_core, has_generated_code, usage};
 pub use process::{Ending, Escape, Process, ProcessView, ThreadView, Watcher, watch};
 #[cfg(feature = "symbols")]
 pub use symbols::{Symbol, find_functions, functions, functions_at};

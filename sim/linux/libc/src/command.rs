@@ -117,6 +117,6 @@ pub struct Executables {
     pub listings: BTreeMap<PathBuf, Vec<String>>,
     /// The files of Python's bytecode that were valid for their sources.
     pub valid_bytecode: Vec<PathBuf>,
-    /// False if this machine cannot hide its CPU from the code that they generate.
+    /// False if they have generated code, from which this machine cannot hide its CPU.
     pub fixes_cpu: bool,
 }

@@ -19,7 +19,7 @@ mod tuning;
 
 pub use copy::{Copies, Originals};
 pub use error::{BadAddress, Error, Result};
-pub use guest::{Call, Goal, Guest, Handler, SignalInfo, Stop, Support, probe};
+pub use guest::{Call, Goal, Guest, Handler, SignalInfo, Stop, Support, has_generated_code, probe};
 pub use program::Program;
 pub use raw::vdso::{Answer, Clock};
 pub use raw::voidstar;

@@ -1,6 +1,7 @@
 //! A guest's memory, which is the only thing that the real kernel manages for it.
 
 use std::os::fd::{AsRawFd, BorrowedFd};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use super::{Call, Guest};
 use crate::error::{BadAddress, Error, Result};
@@ -17,6 +18,17 @@ const EFFECTIVE_ADVICE: [i32; 6] = [
     libc::MADV_KEEPONFORK,
 ];
 const HUGE_PAGE: u64 = 2 << 20;
+
+static HAS_GENERATED_CODE: AtomicBool = AtomicBool::new(false);
+
+/// Returns whether a guest has had executable memory that is no private mapping of a file.
+pub fn has_generated_code() -> bool {
+    HAS_GENERATED_CODE.load(Relaxed)
+}
+
+fn note_generated(access: u64) {
+    HAS_GENERATED_CODE.fetch_or(access as i32 & libc::PROT_EXEC != 0, Relaxed);
+}
 
 impl Guest {
     /// Fills `bytes` from the guest's memory. For a lost guest this fails too, and the next resume tells why.
@@ -82,6 +94,9 @@ impl Guest {
         if number == libc::SYS_mprotect || number == libc::SYS_munmap {
             self.note_mapping(address, len, if number == libc::SYS_mprotect { third } else { 0 });
         }
+        if number == libc::SYS_mprotect {
+            note_generated(third);
+        }
         if number == libc::SYS_munmap {
             self.tracee.unwatch_blocks(address..address.saturating_add(len));
         }
@@ -109,6 +124,9 @@ impl Guest {
     fn mmap(&mut self, mut args: [u64; 6]) -> Result<i64> {
         let [address, len, access, flags, ..] = args;
         self.note_mapping(address, len, access);
+        if flags as i32 & (libc::MAP_ANONYMOUS | libc::MAP_SHARED) != 0 {
+            note_generated(access);
+        }
         if flags as i32 & libc::MAP_FIXED != 0 {
             check_unreserved(address, len)?;
         }

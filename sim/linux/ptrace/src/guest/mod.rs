@@ -30,6 +30,7 @@ use crate::tracee::{Event, Tracee};
 use crate::{raw, spin, tuning};
 pub use approach::Goal;
 use cpu::{Cpu, Instruction};
+pub use memory::has_generated_code;
 pub use signal::{Handler, SignalInfo};
 pub(crate) use start::start_timer;
 pub use start::{Support, probe};

@@ -19,10 +19,8 @@ fn a_command_gets_its_inputs_and_its_exit_is_explained() {
     let read = |name| std::fs::read_to_string(failed.report.join(name)).unwrap();
     assert_has(&read("log.txt"), &["hello m1"]);
     assert_has(&read("executables.json"), &["sh\": \"", "libc.so.6", "ld-linux"]);
-    let shows_cpu = read("executables.json").contains("\"hides_cpu_model\": false");
-    for text in [read("index.html"), failed.to_string()] {
-        assert_eq!(text.contains("cannot hide its CPU"), shows_cpu);
-    }
+    // A shell generates no code.
+    assert!(!read("index.html").contains("cannot hide its CPU"));
 }
 
 #[test(needs(PTRACE))]

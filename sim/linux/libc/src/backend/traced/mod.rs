@@ -184,7 +184,7 @@ pub(crate) fn end_all() {
 
 pub(crate) fn executables() -> io::Result<Option<Executables>> {
     let Some(machines) = MACHINES.get() else { return Ok(None) };
-    let fixes_cpu = mettle_exec::check_support()?.fixes_cpu;
+    let fixes_cpu = mettle_exec::check_support()?.fixes_cpu || !mettle_exec::has_generated_code();
     let mut used = Executables { fixes_cpu, ..Executables::default() };
     for file in machines.files()? {
         used.listings.extend(file.names.map(|names| (file.path.clone(), names)));
