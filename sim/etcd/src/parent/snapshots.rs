@@ -11,7 +11,7 @@ use std::time::Duration;
 use mettle_cluster::run::snapshot::{Goal, Order, Request};
 use mettle_scenarios::Plan;
 use mettle_scenarios::time::MILLISECOND;
-use mettle_sweep::snapshot::{BYTES_MAX, Snapshot};
+use mettle_sweep::snapshot::{BYTES_MAX, Snapshot, total_bytes};
 use mettle_world::stream::Fork;
 
 use super::{ChildResult, Judged, Program, RunJob, process};
@@ -44,7 +44,7 @@ impl Snapshots {
         let base = self.before(at_ns).cloned();
         let reached_ns = base.as_ref().map_or(0, |it| it.0);
         if at_ns - reached_ns > 2 * LEAD_NS && !self.has_failed.load(Relaxed) {
-            let bytes: u64 = self.kept.iter().map(|it| it.1.bytes).sum();
+            let bytes = total_bytes(self.kept.iter().map(|it| &it.1));
             let request =
                 Request { from_ns: at_ns - LEAD_NS, bytes_max: BYTES_MAX.saturating_sub(bytes) };
             let taken = self.take(plan, base.map(|it| it.1), request);

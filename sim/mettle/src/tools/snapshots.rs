@@ -13,7 +13,7 @@ use mettle_checker::display::count;
 use mettle_page::verdict::Row;
 use mettle_sweep::child::Cost;
 use mettle_sweep::interrupt;
-use mettle_sweep::snapshot::{BYTES_MAX, Snapshot};
+use mettle_sweep::snapshot::{BYTES_MAX, Snapshot, lineage, total_bytes};
 
 use super::runner::Runner;
 use crate::branch;
@@ -172,7 +172,8 @@ impl Snapshots {
         entries.push(entry);
         drop(entries);
         let attempt = attempt.get_or_init(|| {
-            let bytes_max = BYTES_MAX.saturating_sub(base.as_ref().map_or(0, |it| it.bytes));
+            let base = base.as_ref().map(with_room);
+            let bytes_max = BYTES_MAX.saturating_sub(total_bytes(&base));
             job.snapshot = Some(SnapshotRequest { moment, bytes_max });
             self.take(runner, &job, base, total).unwrap_or(Attempt { at_ns: 0, result: None })
         });
@@ -194,7 +195,7 @@ impl Snapshots {
         let ChildAnswer { result, at_ns, .. } = ask(&snapshot.channel, job, total)?;
         let result = match result {
             JobResult::Snapshot { bytes } => {
-                snapshot.bytes += bytes;
+                snapshot.bytes = bytes;
                 Some(Ok(Arc::new(snapshot)))
             }
             // Every job that shares the snapshot would have to be tried again in the same way.
@@ -216,11 +217,10 @@ impl Snapshots {
     fn evict(&self) {
         let mut entries = self.entries();
         let is_within_limits = |entries: &[Entry]| {
-            let sizes: Vec<u64> =
-                entries.iter().filter_map(Entry::snapshot).map(|it| it.bytes).collect();
+            let kept: Vec<_> = entries.iter().filter_map(Entry::snapshot).collect();
             entries.len() <= ENTRIES_MAX
-                && sizes.len() <= SNAPSHOTS_MAX
-                && sizes.iter().sum::<u64>() <= BYTES_MAX
+                && kept.len() <= SNAPSHOTS_MAX
+                && total_bytes(&kept) <= BYTES_MAX
         };
         let excess =
             (0..entries.len()).find(|from| is_within_limits(&entries[*from..])).unwrap_or(0);
@@ -235,6 +235,14 @@ impl Entry {
     fn snapshot(&self) -> Option<Arc<Snapshot>> {
         self.attempt.get()?.result.as_ref()?.as_ref().ok().cloned()
     }
+}
+
+/// Returns the latest of a snapshot and its ancestors that leaves half of the memory to others, or else the first.
+///
+/// A snapshot keeps its ancestors alive, so a long chain would leave no room for a later one.
+fn with_room(snapshot: &Arc<Snapshot>) -> Arc<Snapshot> {
+    let has_room = |it: &&Arc<Snapshot>| total_bytes([*it]) + it.bytes <= BYTES_MAX / 2;
+    lineage(snapshot).find(has_room).or(lineage(snapshot).last()).unwrap_or(snapshot).clone()
 }
 
 /// Hashes a job, apart from its limit of real time, which differs among the trials of a search.

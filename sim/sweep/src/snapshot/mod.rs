@@ -4,6 +4,7 @@
 
 mod socket_passing;
 
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::os::fd::AsFd as _;
 use std::os::unix::net::UnixStream;
@@ -29,7 +30,7 @@ const LAST_WAIT: Duration = Duration::from_millis(2);
 pub struct Snapshot {
     /// The process's standard input and output.
     pub channel: UnixStream,
-    /// The memory that it and its ancestors use.
+    /// The memory that it uses, without its ancestors.
     pub bytes: u64,
     parent: Parent,
 }
@@ -37,8 +38,8 @@ pub struct Snapshot {
 enum Parent {
     /// The thread that has started the process, and waits for it. Linux ends the process with that thread.
     Thread(Option<JoinHandle<()>>),
-    /// The snapshot that it is a copy of.
-    Snapshot(#[expect(dead_code, reason = "it must outlive its copy")] Arc<Snapshot>),
+    /// The snapshot that it is a copy of, which must outlive it.
+    Snapshot(Arc<Snapshot>),
 }
 
 impl Snapshot {
@@ -52,7 +53,7 @@ impl Snapshot {
 
     /// Starts a copy that is to become a later snapshot.
     pub fn continuing(base: Arc<Snapshot>) -> io::Result<Snapshot> {
-        Ok(Snapshot { channel: base.copy()?, bytes: base.bytes, parent: Parent::Snapshot(base) })
+        Ok(Snapshot { channel: base.copy()?, bytes: 0, parent: Parent::Snapshot(base) })
     }
 
     /// Starts a copy, and returns the socket on which that awaits its job.
@@ -60,6 +61,20 @@ impl Snapshot {
         let (own, theirs) = UnixStream::pair()?;
         socket_passing::send(&self.channel, &theirs).map(|()| own)
     }
+}
+
+/// Returns a snapshot, and then each one that it descends from.
+pub fn lineage(snapshot: &Arc<Snapshot>) -> impl Iterator<Item = &Arc<Snapshot>> {
+    std::iter::successors(Some(snapshot), |it| match &it.parent {
+        Parent::Snapshot(parent) => Some(parent),
+        Parent::Thread(_) => None,
+    })
+}
+
+/// Returns the memory that some snapshots and their ancestors use together.
+pub fn total_bytes<'a>(snapshots: impl IntoIterator<Item = &'a Arc<Snapshot>>) -> u64 {
+    let all = snapshots.into_iter().flat_map(lineage).map(|it| (Arc::as_ptr(it), it.bytes));
+    all.collect::<BTreeMap<_, _>>().values().sum()
 }
 
 impl Drop for Snapshot {
@@ -94,5 +109,20 @@ pub fn await_socket(channel: &UnixStream, reap: impl Fn() -> bool) -> Option<Uni
 pub fn await_children(reap: impl Fn() -> bool) {
     for _ in (0..LAST_WAITS).take_while(|_| reap()) {
         std::thread::sleep(LAST_WAIT);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_common_ancestor_counts_once() {
+        let snapshot = |bytes, parent| {
+            Arc::new(Snapshot { channel: UnixStream::pair().unwrap().0, bytes, parent })
+        };
+        let boot = snapshot(100, Parent::Thread(None));
+        let [one, other] = [20, 3].map(|bytes| snapshot(bytes, Parent::Snapshot(boot.clone())));
+        assert_eq!([total_bytes([&one]), total_bytes([&one, &boot, &other])], [120, 123]);
     }
 }
