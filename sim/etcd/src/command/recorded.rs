@@ -84,6 +84,7 @@ pub(super) fn require_server(plan: &Path, program: Program) -> Result<(), Harnes
 }
 
 /// A whole run of a plan. It can take many CPU-seconds, so a command passes it on instead of repeating it.
+#[derive(Clone)]
 pub(super) struct FullRun {
     pub(super) verdict: Verdict,
     pub(super) strikes: Vec<FaultActivation>,

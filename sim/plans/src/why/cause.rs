@@ -13,7 +13,7 @@ const WIDE_NS: u64 = 20 * MILLISECOND;
 #[derive(Debug, Serialize)]
 pub struct Cause {
     /// Time from which every reseeded continuation fails the same way (ns). `None` if some continuation still passed at
-    /// the time of detection, or if the analysis timed out.
+    /// the time of detection, or if the analysis timed out. It is 0 if most continuations fail from the start.
     pub certain_ns: Option<u64>,
     /// Number of continuations run from each point in time.
     pub futures: u64,
@@ -23,6 +23,8 @@ pub struct Cause {
     pub faults: Vec<AnalyzedFault>,
     /// Number of such faults that were not analyzed because time ran out.
     pub not_asked: usize,
+    /// Whether time ran out, so that more of it may decide more faults.
+    pub is_cut_short: bool,
 }
 
 /// A point in time at which the failure was still avoidable.
@@ -67,10 +69,7 @@ impl Cause {
         let Cause { certain_ns, before, futures, .. } = self;
         let continuations = count(*futures as usize, "reseeded continuation");
         match (certain_ns, before) {
-            // The few passes are then chance, and so is the moment.
-            (Some(_), Some(Before { at_ns: 0, failing: Some(failing) }))
-                if 2 * failing > *futures =>
-            {
+            (Some(0), Some(Before { failing: Some(failing), .. })) => {
                 format!(
                     "found no useful moment: even from the start, {failing} of {continuations} without faults \
                      failed the same way"
@@ -148,11 +147,17 @@ mod tests {
 
     #[test]
     fn a_failure_of_most_runs_without_faults_has_no_useful_moment() {
-        for (failing, expected) in [(6, "found no useful moment"), (1, "became inevitable at")] {
-            let (certain_ns, before) = (Some(1), Some(Before { at_ns: 0, failing: Some(failing) }));
-            let cause = Cause { certain_ns, futures: 8, before, faults: Vec::new(), not_asked: 0 };
-            assert!(cause.describe(Some(MILLISECOND)).starts_with(expected));
-        }
+        let (certain_ns, before) = (Some(0), Some(Before { at_ns: 0, failing: Some(6) }));
+        let cause = Cause {
+            certain_ns,
+            futures: 8,
+            before,
+            faults: Vec::new(),
+            not_asked: 0,
+            is_cut_short: false,
+        };
+        assert!(cause.describe(Some(MILLISECOND)).starts_with("found no useful moment"));
+        assert!(cause.divider().ends_with("failure detected"));
     }
 
     #[test]
@@ -163,7 +168,14 @@ mod tests {
                 failing: Some(2).filter(|_| at > 1000),
             });
             let certain_ns = certain_ms.map(|at| at * MILLISECOND);
-            let cause = Cause { certain_ns, futures: 8, before, faults: Vec::new(), not_asked: 0 };
+            let cause = Cause {
+                certain_ns,
+                futures: 8,
+                before,
+                faults: Vec::new(),
+                not_asked: 0,
+                is_cut_short: false,
+            };
             let text = cause.describe(Some(9000 * MILLISECOND));
             assert_eq!(cause.divider().ends_with("at the latest"), text.contains(" between "));
             text

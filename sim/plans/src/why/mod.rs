@@ -59,7 +59,7 @@ pub fn analyze<C: Continuations>(
     runs: &mut C,
 ) -> Result<Cause, C::Error> {
     let shared = RefCell::new(runs);
-    let instant = bisect::earliest(
+    let mut instant = bisect::earliest(
         end_ns,
         |at_ns, asked| all_fail(*shared.borrow_mut(), plan, at_ns, asked),
         || shared.borrow().is_over(INSTANT_SHARE),
@@ -71,6 +71,11 @@ pub fn analyze<C: Continuations>(
         }
         None => None,
     };
+    let futures = size(runs, instant.asked) as u64;
+    // If most runs fail without any fault, the few passes are chance, and so is the moment.
+    if before.is_some_and(|it| it.at_ns == 0 && it.failing > Some(runs.number() as u64 / 2)) {
+        instant.certain_ns = Some(0);
+    }
     // A fault that starts in the millisecond in which the failure rate jumps from none to all has already been compared.
     let jump_ns = before
         .zip(instant.certain_ns)
@@ -81,8 +86,14 @@ pub fn analyze<C: Continuations>(
     // If the failure never became inevitable, analyze the faults at the time of its detection.
     let (faults, not_asked) =
         faults::asked(plan, strikes, instant.certain_ns.unwrap_or(end_ns), jump_ns, runs)?;
-    let futures = size(runs, instant.asked) as u64;
-    Ok(Cause { certain_ns: instant.certain_ns, futures, before, faults, not_asked })
+    Ok(Cause {
+        certain_ns: instant.certain_ns,
+        futures,
+        before,
+        faults,
+        not_asked,
+        is_cut_short: runs.is_over(1.0),
+    })
 }
 
 fn size(runs: &impl Continuations, sample: Sample) -> usize {

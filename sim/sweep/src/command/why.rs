@@ -32,6 +32,8 @@ pub fn explain(
             "{} more not analyzed: raise --max-seconds, or run `shrink` first",
             cause.not_asked
         ));
+    } else if cause.is_cut_short && cause.faults.iter().any(|it| it.decided.is_none()) {
+        faults.push("time ran out before all were decided: raise --max-seconds".to_owned());
     } else if faults.is_empty() {
         faults.push("none up to that time".to_owned());
     }

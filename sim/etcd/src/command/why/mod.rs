@@ -22,6 +22,7 @@ use mettle_server::probe::NAMES;
 use mettle_sweep::command::why::explain;
 use mettle_sweep::{Limits, interrupt};
 
+use super::recorded::FullRun;
 use super::shrink::{others, read};
 use super::{output, recorded, repro};
 use crate::args::WhyArgs;
@@ -53,7 +54,7 @@ pub(crate) fn why(args: &WhyArgs, program: Program) -> Result<u8, HarnessError> 
         &subject,
     );
     let answer = asked(&subject, futures)?;
-    let Subject { report, verdict, found, .. } = &subject;
+    let Subject { report, full: FullRun { verdict, .. }, found, .. } = &subject;
     let (report, commands) = (super::report_dir::folder_of(report), repro::commands(report, ""));
     let mut view = output::view(verdict, Some(&found.checker), report, &commands, program);
     view.rows.retain(|(label, _)| *label != "reproduce");
@@ -64,7 +65,8 @@ pub(crate) fn why(args: &WhyArgs, program: Program) -> Result<u8, HarnessError> 
 
 /// Analyzes a run, writes the result to its report directory.
 fn asked(subject: &Subject, mut futures: Futures) -> Result<Analysis, HarnessError> {
-    let Subject { report, plan, shown_ns, found, verdict, strikes, .. } = subject;
+    let Subject { report, plan, shown_ns, found, full: FullRun { verdict, strikes, .. }, .. } =
+        subject;
     let end_ns = shown_ns.unwrap_or((verdict.sim_seconds * 1e9) as u64);
     let cause = mettle_plans::why::analyze(plan, strikes, end_ns, &mut futures)?;
     // Nothing happens at time zero.

@@ -5,18 +5,17 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use mettle_reports::verdict::{Finding, Verdict};
+use mettle_reports::verdict::Finding;
 use mettle_scenarios::Plan;
 use mettle_scenarios::settings::Floor;
 use mettle_server::probe::NAMES;
-use mettle_sweep::child::Cost;
 
 use super::super::recorded::FullRun;
 use super::super::shrink::{self, asked, read};
 use super::truncate::{Shorter, shorter};
 use crate::console::{Console, warn};
 use crate::error::HarnessError;
-use crate::parent::{FaultActivation, Program};
+use crate::parent::Program;
 
 /// A run that uses more CPU time than this is shrunk first (s).
 const LONG: f64 = 1.0;
@@ -32,14 +31,10 @@ pub(super) struct Subject {
     pub(super) shown_ns: Option<u64>,
     /// The failure to analyze.
     pub(super) found: Finding,
-    /// The verdict of the full run.
-    pub(super) verdict: Verdict,
-    /// When each fault fired, and which members it affected.
-    pub(super) strikes: Vec<FaultActivation>,
+    /// The run that has not been truncated.
+    pub(super) full: FullRun,
     /// CPU time of one run, in seconds.
     pub(super) seconds: f64,
-    /// The cost of the full run.
-    cost: Cost,
 }
 
 impl Subject {
@@ -53,12 +48,12 @@ impl Subject {
     ) -> Result<Subject, HarnessError> {
         // Runs with faults removed may not reach the minimum activity, so drop that requirement.
         let plan = Plan { floor: Floor::default(), ..plan };
-        let FullRun { verdict, strikes, cost } =
-            known.map_or_else(|| FullRun::of(&plan, program), Ok)?;
-        let found = asked(&verdict, checker, report)?.clone();
-        let Shorter { plan, shown_ns, seconds } = shorter(plan, &found, cost.cpu_seconds, program)?;
+        let full = known.map_or_else(|| FullRun::of(&plan, program), Ok)?;
+        let found = asked(&full.verdict, checker, report)?.clone();
+        let Shorter { plan, shown_ns, seconds } =
+            shorter(plan, &found, full.cost.cpu_seconds, program)?;
         let report = report.to_owned();
-        Ok(Subject { program, report, plan, shown_ns, found, verdict, strikes, seconds, cost })
+        Ok(Subject { program, report, plan, shown_ns, found, full, seconds })
     }
 
     /// Shrinks the run within `time` if it is slow and not shrunk yet. Returns the original run if shrinking fails.
@@ -72,12 +67,10 @@ impl Subject {
             time.as_secs()
         ));
         let smaller = || {
-            let (verdict, strikes) = (self.verdict.clone(), self.strikes.clone());
-            let known = Some(FullRun { verdict, strikes, cost: self.cost });
             let shrunk = shrink::quietly(
                 &self.report,
                 Some(&self.found.checker),
-                known,
+                Some(self.full.clone()),
                 jobs,
                 time,
                 self.program,
