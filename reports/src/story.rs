@@ -58,8 +58,11 @@ pub fn course(
 ) -> Vec<TimelineEvent> {
     let Some(finding) = finding else {
         let faults = timeline.faults_without_switches().map(fault);
-        let mut all: Vec<_> =
-            faults.chain(leaders(timeline, u64::MAX)).chain(exits(timeline, u64::MAX)).collect();
+        let mut all: Vec<_> = leaders(timeline, u64::MAX)
+            .into_iter()
+            .chain(faults)
+            .chain(exits(timeline, u64::MAX))
+            .collect();
         all.sort_by_key(|event| event.at_ns);
         return if all.len() <= PASS_EVENTS_MAX { all } else { Vec::new() };
     };
@@ -82,9 +85,10 @@ pub fn course(
     // Those that lasted into the evidence matter most, and among them the latest.
     faults.sort_by_key(|it| (it.end_ns.unwrap_or(it.start_ns).min(from_ns), it.start_ns));
     let precedes_faults = faults.is_empty() && timeline.faults_without_switches().next().is_some();
+    // A fault that is aimed at an election has the same time, and must follow it.
     let kinds = [
-        (faults.into_iter().map(fault).collect(), FAULTS_MAX, "more fault"),
         (leaders(timeline, until_ns), LEADERS_MAX, "earlier election"),
+        (faults.into_iter().map(fault).collect(), FAULTS_MAX, "more fault"),
         (exits(timeline, until_ns), EXITS_MAX, "earlier exit"),
     ];
     let (mut events, mut omitted, mut first_ns) = (Vec::new(), Vec::new(), until_ns);

@@ -53,7 +53,7 @@ pub(crate) fn lead_up(
 
     let mut events = course(Some(finding), &state.timeline, &operations);
     events.extend(later);
-    events.extend(losses(finding, state));
+    events.extend(losses(finding, state, &events));
     events.extend(silenced);
     let found_ns = finding.at_ns.unwrap_or(state.timeline.end_ns);
     let first_ns = evidence.clone().map(|row| row.call).fold(found_ns, u64::min);
@@ -96,7 +96,7 @@ fn silenced(finding: &Finding, plan: &Plan, state: &State) -> Option<TimelineEve
     is_outage.then_some(TimelineEvent { at_ns: span.start_ns, words, record: None })
 }
 
-fn losses(finding: &Finding, state: &State) -> Vec<TimelineEvent> {
+fn losses(finding: &Finding, state: &State, told: &[TimelineEvent]) -> Vec<TimelineEvent> {
     let earlier = state.crashes.all.iter().filter(|it| it.precedes(finding));
     let mut losses: Vec<_> = earlier.filter_map(|it| Some((it, it.lost.as_ref()?))).collect();
     // Harmless power losses must not displace the one that did the damage.
@@ -115,6 +115,11 @@ fn losses(finding: &Finding, state: &State) -> Vec<TimelineEvent> {
                 "{} on the report's page and in trace.txt",
                 count(more, "more line")
             ));
+        }
+        // The story has room for only a few faults, and this may be the one that matters.
+        if told.iter().all(|event| event.at_ns != crash.at_ns) {
+            let words = format!("fault: power loss m{}", crash.node);
+            events.push(TimelineEvent::new(crash.at_ns, words));
         }
         events.extend(lines.iter().map(|line| TimelineEvent {
             at_ns: crash.at_ns,

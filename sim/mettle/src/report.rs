@@ -79,13 +79,16 @@ fn conclude(
     let mut ended = require_verdict(ended, job, &output)?;
     mettle_debugger::gdb_result()?;
     export(&ended.state, &output)?;
+    let still_ns = ended.state.still.as_ref().map_or(u64::MAX, |still| still.at_ns);
     let still = ended.state.still.take().map(|still| still.describe(&ended.log)).transpose()?;
     let (mut verdict, rows, checked) = judge(job, system, &mut ended, trace);
     if let Some(problem) = ended.state.misplaced_data(verdict.findings.first()) {
         return Err(no_verdict(problem, &ended.log, job, &output));
     }
     verdict.notes.extend(output.note);
-    let lines = trace.take_lines();
+    let mut lines = trace.take_lines();
+    // The harness kills the processes of a run that it has stopped, and that is no event of the run.
+    lines.retain(|line| line.kind != Kind::Process || line.at_ns < still_ns);
     let events = output.around_ns.map(|at_ns| around(&lines, at_ns)).unwrap_or_default();
     let spans = ended.state.timeline.faults.iter();
     let strikes = spans.map(FaultActivation::from);

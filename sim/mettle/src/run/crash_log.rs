@@ -1,5 +1,6 @@
 //! Records each crash, and copies the disk of the one that is to be exported.
 
+use mettle_checker::display::time;
 use mettle_world::disk::Image;
 use mettle_world::member::Member;
 
@@ -23,8 +24,12 @@ impl Run {
     /// Adds what a power loss took to the crash that was just recorded.
     pub(super) fn record_loss(&self, member: Member) {
         let loss = self.world.disk.last_loss(member);
-        let lines =
-            if loss.lines().is_empty() { vec![loss.to_string()] } else { loss.lines().to_vec() };
+        let dated = |(index, line): (usize, &String)| match loss.unsynced_since_ns(index) {
+            Some(ns) => format!("{line}; not synced since a write at {}", time(ns)),
+            None => line.clone(),
+        };
+        let mut lines: Vec<String> = loss.lines().iter().enumerate().map(dated).collect();
+        lines.extend(lines.is_empty().then(|| loss.to_string()));
         self.state().crashes.all.last_mut().expect("the crash was recorded").lost = Some(lines);
     }
 

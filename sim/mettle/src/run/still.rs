@@ -19,7 +19,7 @@ use crate::stacks::{self, Stacks};
 
 /// The nodes of a run that has stopped.
 pub(crate) struct Still {
-    at_ns: u64,
+    pub(crate) at_ns: u64,
     nodes: Vec<Node>,
     faults: Vec<String>,
     /// The lines that tell how to open the core file, if one was wanted.

@@ -58,6 +58,8 @@ pub(super) struct FileContents {
     pub(super) overwritten: BTreeMap<u64, FaultId>,
     /// The sectors that the power loss in progress has damaged.
     pub(super) tears: BTreeMap<u64, Tear>,
+    /// When the oldest change was made that the last power loss has found unsynced (ns).
+    pub(super) lost_since_ns: Option<u64>,
     /// Whether it was truncated to nothing since it was last closed.
     pub(super) was_emptied: bool,
 }
@@ -73,6 +75,7 @@ impl FileContents {
             unsynced: VecDeque::new(),
             diverged: false,
             rotted: false,
+            lost_since_ns: None,
             forgotten: false,
             damaged: BTreeMap::new(),
             overwritten: BTreeMap::new(),

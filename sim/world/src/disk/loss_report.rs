@@ -17,12 +17,19 @@ const CHANGES_MAX: usize = 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LossReport {
     lines: Vec<String>,
+    /// For each of the first lines, when the oldest unsynced change to its file was made (ns).
+    unsynced_since_ns: Vec<Option<u64>>,
 }
 
 impl LossReport {
     /// Returns a line for each of up to 20 changes, and one that counts the rest. No line has control characters.
     pub fn lines(&self) -> &[String] {
         &self.lines
+    }
+
+    /// Returns when the oldest unsynced change was made to the data that a line describes (ns).
+    pub fn unsynced_since_ns(&self, line: usize) -> Option<u64> {
+        *self.unsynced_since_ns.get(line)?
     }
 
     /// `files` still have their cache from before the loss.
@@ -32,21 +39,23 @@ impl LossReport {
         files: &BTreeMap<FileId, FileContents>,
         has_lied: bool,
     ) -> LossReport {
-        let mut lines = Vec::new();
+        let (mut lines, mut unsynced_since_ns) = (Vec::new(), Vec::new());
         for (id, contents) in files.iter().filter(|(_, contents)| contents.diverged) {
             let path = quoted(after.path(*id));
             lines.extend(changed_data(contents).iter().map(|change| format!("{path} {change}")));
+            unsynced_since_ns.resize(lines.len(), contents.lost_since_ns);
         }
         let names = changed_names(before, after, has_lied);
         let total = lines.len() + names.len();
         // Neither kind of change may crowd out the other.
         lines.truncate(CHANGES_MAX - names.len().min(CHANGES_MAX / 2));
+        unsynced_since_ns.truncate(lines.len());
         lines.extend(names);
         lines.truncate(CHANGES_MAX);
         if total > CHANGES_MAX {
             lines.push(format!("and {}", counted((total - CHANGES_MAX) as u64, "more change")));
         }
-        LossReport { lines }
+        LossReport { lines, unsynced_since_ns }
     }
 }
 

@@ -194,6 +194,7 @@ impl Volume {
                 }
             }
             contents.diverged |= !unsynced.is_empty();
+            contents.lost_since_ns = unsynced.front().map(|op| op.issued_ns);
         }
         self.lose_names(&mut loss, journal);
         loss.effect
