@@ -23,6 +23,8 @@ conda garage garage=2.2.0
 conda kvrocks kvrocks=2.14.0
 conda mongodb mongodb=8.3.7
 conda nomad nomad=1.11.3
+conda valkey valkey-server=9.1.0
+conda vault vault=2.0.1
 
 conda mysql mysql-server=9.6.0
 echo "CREATE DATABASE test; CREATE TABLE test.lists (id int PRIMARY KEY, list text);

@@ -89,7 +89,8 @@ pub(crate) fn files(root: &Path, extension: &str) -> Vec<PathBuf> {
     while let Some(directory) = directories.pop() {
         for entry in std::fs::read_dir(root.join(&directory)).into_iter().flatten().flatten() {
             let path = directory.join(entry.file_name());
-            let is_output = path.ends_with("target") && !path.ends_with("src/target");
+            let is_output = path.ends_with("target") && !path.ends_with("src/target")
+                || path.ends_with("examples/releases/installed");
             if !entry.path().is_dir() {
                 found.push(path);
             } else if !is_output

@@ -1,4 +1,7 @@
-"""Keeps a register in Kvrocks. `send NODE WORD…` sends one command, and `compare` waits until the replica agrees."""
+"""Keeps a register in Kvrocks or Valkey.
+
+`send NODE WORD…` sends one command, and `compare` waits until the replica agrees.
+"""
 
 import sys
 import time
@@ -7,6 +10,10 @@ from typing import Any
 import redis  # type: ignore[import-not-found]
 from protocol import Request, serve
 
+CAS = """
+if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end
+redis.call('set', KEYS[1], ARGV[2])
+return 1"""
 connection: Any = None
 
 
@@ -26,7 +33,7 @@ def perform(request: Request) -> Any:
         case {"read": _} if (value := connection.get("register")) is not None:
             return int(value)
         case {"cas": [old, new]}:
-            return connection.execute_command("CAS", "register", old, new) == 1
+            return connection.eval(CAS, 1, "register", old, new) == 1
     return None
 
 
