@@ -137,7 +137,9 @@ impl fmt::Display for AnalyzedFault {
             Some(false) => "not a cause: the run can fail without it",
             None => "undecided: a cause, or only a shift in timing",
         };
-        write!(f, "{:>12}  {:<32} {part}", time(*start_ns), format!("{name} of {target}"))
+        // A directed test has no target.
+        let fault = if target.is_empty() { name.clone() } else { format!("{name} of {target}") };
+        write!(f, "{:>12}  {fault:<32} {part}", time(*start_ns))
     }
 }
 

@@ -29,6 +29,8 @@ impl Drill {
             self.stop(&[receiver]).await;
             self.step(receiver, format!("delete the state of {receiver}"));
             self.lose(receiver, FileClass::State);
+            // The record of an earlier force is gone too, so that flag would apply again.
+            self.set_joining_flags(receiver);
             self.node(receiver).directory = Directory::StateLost;
             self.verify().await?;
             self.start(receiver).await;
