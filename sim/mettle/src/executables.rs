@@ -22,6 +22,7 @@ pub(crate) const CPU: &str = "cpu";
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Executables {
+    /// False if a program has generated code, and that could see the real CPU.
     hides_cpu_model: bool,
     /// The hash of each program, loader and library, by its path.
     xxh3_128: BTreeMap<String, String>,

@@ -117,7 +117,9 @@ fn losses(finding: &Finding, state: &State, told: &[TimelineEvent]) -> Vec<Timel
             ));
         }
         // The story has room for only a few faults, and this may be the one that matters.
-        if told.iter().all(|event| event.at_ns != crash.at_ns) {
+        let now =
+            |events: &[TimelineEvent]| events.iter().filter(|it| it.at_ns == crash.at_ns).count();
+        if now(told) <= now(&leaders(&state.timeline, crash.at_ns)) {
             let words = format!("fault: power loss m{}", crash.node);
             events.push(TimelineEvent::new(crash.at_ns, words));
         }

@@ -25,7 +25,7 @@ impl Run {
     pub(super) fn record_loss(&self, member: Member) {
         let loss = self.world.disk.last_loss(member);
         let dated = |(index, line): (usize, &String)| match loss.unsynced_since_ns(index) {
-            Some(ns) => format!("{line}; not synced since a write at {}", time(ns)),
+            Some(ns) => format!("{line}; it had unsynced changes since {}", time(ns)),
             None => line.clone(),
         };
         let mut lines: Vec<String> = loss.lines().iter().enumerate().map(dated).collect();

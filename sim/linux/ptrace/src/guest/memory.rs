@@ -21,7 +21,7 @@ const HUGE_PAGE: u64 = 2 << 20;
 
 static HAS_GENERATED_CODE: AtomicBool = AtomicBool::new(false);
 
-/// Returns whether a guest has had executable memory that is no private mapping of a file.
+/// Returns whether a guest has made memory executable, other than by mapping a file privately.
 pub fn has_generated_code() -> bool {
     HAS_GENERATED_CODE.load(Relaxed)
 }

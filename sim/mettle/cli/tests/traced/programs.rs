@@ -129,3 +129,12 @@ fn no_waiver_is_suggested_for_a_call_that_a_thread_may_wait_for() {
     let main = "fcntl(0, 10 /* F_SETSIG */, 0)";
     project("awaited", "", main, &[]).prints("run s.toml", 4, &["turn those features off\n"]);
 }
+
+#[test(needs(PTRACE))]
+fn generated_code_is_noted_where_it_can_see_the_cpu() {
+    let main = "mmap(0, 4096, PROT_READ | PROT_EXEC, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)";
+    let project = project("generated", "#include <sys/mman.h>", main, &[]);
+    project.prints("run s.toml", 0, &[PASS]);
+    let traps_cpuid = std::fs::read_to_string("/proc/cpuinfo").unwrap().contains("cpuid_fault");
+    assert_eq!(project.report("verdict.json").contains("cannot hide its CPU"), !traps_cpuid);
+}

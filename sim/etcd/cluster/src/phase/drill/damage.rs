@@ -192,6 +192,7 @@ impl Drill {
         self.set_joining_flags(member);
         self.node(member).directory = Directory::OfAnotherRole;
         self.operator.machines.roles.insert(member, Role::Data);
+        self.misplaced = Some(member);
         self.start(member).await;
         self.verify().await?;
         self.follow_advice(member).await?;

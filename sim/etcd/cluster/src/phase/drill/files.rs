@@ -9,7 +9,7 @@ use mettle_world::stream::FaultId;
 use super::process::Stop;
 use super::writes::MARKER;
 use super::{Drill, MACHINES, Outcome};
-use crate::action::operator::oracle::Directory;
+use crate::action::operator::oracle::{Directory, Node};
 
 /// The file in which a member keeps that file's time of creation.
 const STAMP: &str = "wal/birth";
@@ -30,7 +30,7 @@ impl Drill {
         self.put_back(member, &self.operator.copy(member).copied_at(self.run.now_ns()));
         let is_only_voter = self.node(member).is_voter && self.situation.voters() == 1;
         // Without another copy of the keys, there is nothing to repair it from.
-        let has_source = self.situation.select(|it| it.is_data_voter()).len() > 1;
+        let has_source = self.situation.select(Node::is_data_voter).len() > 1;
         if self.one_in(3) || !(is_only_voter || has_source) {
             self.remove_stamp(member);
         } else if is_only_voter {
@@ -81,14 +81,18 @@ impl Drill {
             }
             (1 | 2, _) => self.corrupt_header(member),
             _ => {
-                self.step(member, format!("corrupt the last write in the WAL of {member}"));
-                self.corrupt_write(member, written.value(MARKER).unwrap_or_default())
+                let is_hit = self.corrupt_write(member, written.value(MARKER).unwrap_or_default());
+                if is_hit {
+                    self.step(member, format!("corrupt the last write in the WAL of {member}"));
+                }
+                is_hit
             }
         };
         self.contents.insert(0, written);
         if is_damaged {
             self.node(member).directory = Directory::WalLost;
             self.faults.tampered.insert(member);
+            self.run.ledger.count("drill: damaged WAL".to_owned(), 1);
         }
         self.start(member).await;
         self.verify().await?;
@@ -144,7 +148,7 @@ impl Drill {
         scan.recycled_end().unwrap_or(usize::MAX)
     }
 
-    /// Fails all reads of the state of some members, or of all, for a while. None may give up files that are intact.
+    /// Fails all reads of the state of some members, or of all, for a while. No write may be lost afterwards.
     pub(super) async fn misread(&mut self) -> Outcome {
         let group = if self.one_in(2) { self.all() } else { self.some_of(self.all()) };
         self.stop(&group).await;

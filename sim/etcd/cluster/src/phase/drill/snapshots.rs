@@ -53,7 +53,10 @@ impl Drill {
             loop {
                 let writes = (0..VERSIONS).map(|_| client.rpc(at, put("busy", 0), NO_DEADLINE));
                 let headers = join_all(writes).await.into_iter().filter_map(|it| it.ok()?.header);
-                let Some(revision) = headers.map(|it| it.revision).max() else { return };
+                let Some(revision) = headers.map(|it| it.revision).max() else {
+                    client.pause(100 * MILLISECOND).await;
+                    continue;
+                };
                 let compaction = pb::CompactionRequest { revision, physical: true };
                 client.rpc(at, compaction, NO_DEADLINE).await.ok();
             }
@@ -76,7 +79,9 @@ impl Drill {
         self.stop(&[member]).await;
         self.reconnect();
         self.start(member).await;
-        self.await_receipt(member, true).await;
+        if self.await_receipt(member, true).await {
+            self.run.ledger.count("drill: crash at a snapshot".to_owned(), 1);
+        }
         if !self.one_in(4) {
             self.await_receipt(member, false).await;
         }
@@ -84,8 +89,8 @@ impl Drill {
         self.verify().await
     }
 
-    /// Waits for a few elections at most, until a member is receiving a snapshot, or is not.
-    async fn await_receipt(&self, member: Member, is_receiving: bool) {
+    /// Waits until a member is receiving a snapshot, or is not. Returns `false` if that takes two elections.
+    async fn await_receipt(&self, member: Member, is_receiving: bool) -> bool {
         let until_ns = self.run.now_ns() + 2 * self.election_ns;
         let has_file = || {
             self.disks().with(member, |volume, now_ns| {
@@ -95,5 +100,6 @@ impl Drill {
         while has_file() != is_receiving && self.run.now_ns() < until_ns {
             self.run.sleep_ns(2 * MILLISECOND).await;
         }
+        has_file() == is_receiving
     }
 }
