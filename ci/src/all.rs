@@ -7,8 +7,8 @@ use anstream::eprintln;
 use clap::ValueEnum;
 
 use crate::{
-    benchmark, cargo, determinism, dist, executables, fresh_seeds, install, manual, pages, python,
-    stored_plans, systems, tidy, tools, upgrade,
+    benchmark, cargo, determinism, dist, executables, findings, fresh_seeds, install, manual,
+    pages, python, stored_plans, systems, tidy, tools, upgrade,
 };
 
 /// A part of `cargo ci all`. The parts run in the order declared here.
@@ -52,6 +52,8 @@ pub(crate) enum Part {
     Example,
     /// The examples of real servers, each with a safe and an unsafe setting
     Systems,
+    /// The findings in other servers still show
+    Findings,
     /// Small programs with one classic bug each are caught, and their corrected twins pass
     Bugs,
     /// The binaries install from git and from the packaged crates, and work in an empty directory
@@ -109,6 +111,7 @@ impl Part {
             Part::Executables => executables::check(root),
             Part::Example => cargo::example(root),
             Part::Systems => systems::check(root),
+            Part::Findings => findings::check(root),
             Part::Bugs => benchmark::check(root),
             Part::Install => install::check(root),
             Part::Dist => crate::reported(dist::check(root)),

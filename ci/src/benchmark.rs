@@ -8,7 +8,7 @@ use anstream::eprintln;
 use serde_json::Value;
 
 use crate::cargo::{self, target};
-use crate::findings;
+use crate::sweep_result;
 use crate::tools::succeeds;
 
 const DIRECTORY: &str = "examples/bugs";
@@ -72,7 +72,7 @@ pub(crate) fn check(root: &Path) -> bool {
             eprintln!("ci: bugs FAILED: a sweep of {variant} gave no result");
             return false;
         };
-        let is_found = findings::mention(&bug, check);
+        let is_found = sweep_result::mention(&bug, check);
         eprintln!(
             "ci: {variant:<18} {} in {} runs and {:.1} CPU-seconds; its twin {} {} runs",
             if is_found { "found" } else { "NOT FOUND" },

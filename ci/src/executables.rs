@@ -10,7 +10,7 @@ use mettle_testing::transcript;
 use crate::cargo::{self, cargo, target};
 use crate::releases::RELEASES;
 use crate::tools::{self, succeeds};
-use crate::{findings, upgrade};
+use crate::{sweep_result, upgrade};
 
 /// The scenario of each known bug, and a part of the reason of its failure on etcd 3.5.1.
 const BUGS: [(&str, &str); 19] = [
@@ -58,7 +58,7 @@ pub(crate) fn check(root: &Path) -> bool {
         // No entry of an unfixed bug may hide a fixed one.
         let mut search = sweep(root, scenario, &old, SEARCHED_SEEDS);
         let failed = search.args(["--json", "--known"]).arg(&list).output();
-        let is_found = failed.is_ok_and(|it| findings::is_broken_by(&it, reason));
+        let is_found = failed.is_ok_and(|it| sweep_result::is_broken_by(&it, reason));
         if !is_found {
             eprintln!("ci: executables FAILED: {scenario} does not show `{reason}` in etcd 3.5.1");
         }
@@ -112,7 +112,7 @@ fn sweep(root: &Path, scenario: &str, server: &Path, seeds: &str) -> Command {
 }
 
 /// Fetches Debian unstable's etcd, with the packages of the external suites.
-fn current_etcd(root: &Path) -> Option<PathBuf> {
+pub(crate) fn current_etcd(root: &Path) -> Option<PathBuf> {
     tools::from_unstable(root, "unpack", &target(root).join("suites"), &[])
         .map(|files| files.join("usr/bin/etcd"))
 }

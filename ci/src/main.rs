@@ -24,6 +24,7 @@ mod python;
 mod releases;
 mod slowest;
 mod stored_plans;
+mod sweep_result;
 mod systems;
 mod tidy;
 mod tools;

@@ -7,7 +7,7 @@ use std::process::Command;
 use anstream::eprintln;
 
 use crate::cargo::{self, target};
-use crate::findings;
+use crate::sweep_result;
 use crate::tools::{self, succeeds};
 
 pub(crate) const DIRECTORY: &str = "examples/systems";
@@ -63,7 +63,7 @@ pub(crate) fn check(root: &Path) -> bool {
     };
     let results = EXAMPLES.map(|(name, setting, check)| {
         let failed = sweep(name, UNSAFE_SEEDS).args(["--set", setting, "--json"]).output();
-        let is_caught = failed.as_ref().is_ok_and(|it| findings::is_broken_by(it, check));
+        let is_caught = failed.as_ref().is_ok_and(|it| sweep_result::is_broken_by(it, check));
         if !is_caught {
             let printed: String =
                 failed.iter().map(|it| String::from_utf8_lossy(&it.stderr)).collect();

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the systems under `installed/`. Run it as root, with micromamba, mmdebstrap, umoci and pip.
 set -euo pipefail
+rm -rf "$(dirname "$0")/installed"
 mkdir "$(dirname "$0")/installed"
 cd "$(dirname "$0")/installed"
 
@@ -38,3 +39,6 @@ pack dqlite
 debian rabbitmq bash,grep,hostname,mawk,procps,sed
 conda rabbitmq/opt/rabbitmq --relocate-prefix /opt/rabbitmq rabbitmq-server=4.2.5
 pack rabbitmq
+
+# `cargo ci all findings` tells by this copy that the installation is complete and current.
+cp ../install.sh .
