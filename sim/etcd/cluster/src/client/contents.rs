@@ -115,9 +115,16 @@ impl Contents {
         let has_key = |id| self.keys.iter().any(|it| it.lease == id);
         self.leases.retain(|it| earlier.leases.contains(it) && has_key(it.0));
         self.uncertain = vec![Part::Leases];
-        self.uncertain.extend((self.compacted != earlier.compacted).then_some(Part::History));
+        // A backup of a restored cluster drops the history before the jump in its revisions.
+        let is_cut = self.compacted != earlier.compacted || self.has_jump();
+        self.uncertain.extend(is_cut.then_some(Part::History));
         self.uncertain.extend((self.auth != earlier.auth).then_some(Part::Auth));
         self
+    }
+
+    /// Returns whether the history skips more than a million revisions, as only the clock of a restore makes it.
+    fn has_jump(&self) -> bool {
+        self.revision - self.compacted > self.events.len() as i64 + 1_000_000
     }
 
     /// Reads the events after the compact revision, or learns that revision.
