@@ -1,7 +1,6 @@
 #!/usr/bin/env bash
 # Installs the systems under `installed/`. Run it as root, with micromamba, mmdebstrap, umoci and pip.
 set -euo pipefail
-rm -rf "$(dirname "$0")/installed"
 mkdir "$(dirname "$0")/installed"
 cd "$(dirname "$0")/installed"
 
